@@ -87,6 +87,17 @@ tests:
         exp_samples:
           - {value: 1, labels: 'ALERTS{alertname="KvdMemoryFull", alertstate="firing", instance="full", severity="warning"}'}
 
+  - name: one node turns clients away, and another one did long ago
+    interval: 1m
+    input_series:
+      - {series: 'kvd_clients_turned_away_total{instance="crowded"}', values: 0+9x5}
+      - {series: 'kvd_clients_turned_away_total{instance="well"}', values: 70+0x5}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 3m
+        exp_samples:
+          - {value: 1, labels: 'ALERTS{alertname="KvdClientsTurnedAway", alertstate="firing", instance="crowded", severity="warning"}'}
+
   - name: one member stays behind, and another one catches up
     interval: 1m
     input_series:

@@ -60,6 +60,13 @@ groups:
         annotations:
           summary: "The data of {{ $labels.job }} takes more than 80 % of the memory that it may"
           description: "Run `kvctl status`: it names the member with too little memory. Delete keys, or give it more. At the limit, writes that add data are refused."
+      - alert: KvdClientsTurnedAway
+        expr: increase(kvd_clients_turned_away_total[5m]) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} turns clients away"
+          description: "Add memory, or raise the limit that their error names."
       - alert: KvdMemberBehind
         expr: kvd_peer_behind > 100000
         for: 10m

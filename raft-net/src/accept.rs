@@ -209,6 +209,9 @@ async fn accept_client(shared: Arc<Shared>, connection: quinn::Connection, place
     drop(place);
     match accepted {
         Ok(Ok((stream, gone))) => serve_client(&shared, &connection, stream, served, gone).await,
+        Ok(Err(reason)) if reason.by_other_side => {
+            tracing::debug!(%remote, "the client left before its first request");
+        }
         Ok(Err(reason)) => {
             close(&connection, close_code::PROTOCOL, &reason.reason);
             refused(&shared, remote, reason.reason);

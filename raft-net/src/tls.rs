@@ -340,6 +340,8 @@ fn node_transport() -> TransportConfig {
     // A follower gets two packets for each one that it sends. Its answer can acknowledge both.
     let mut acks = AckFrequencyConfig::default();
     acks.ack_eliciting_threshold(2_u32.into());
+    // The smallest congestion window holds one jumbo packet, whose sender then waits this long.
+    acks.max_ack_delay(Some(Duration::from_millis(5)));
     // A gap is reported at once.
     acks.reordering_threshold(1_u32.into());
     let mut config = TransportConfig::default();

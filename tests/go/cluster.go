@@ -29,17 +29,13 @@ func logInAtEachNode() {
 }
 
 func connectTo(urls []string, number int, timeout time.Duration) *clientv3.Client {
-	pem, err := os.ReadFile(*caFile)
-	must("read the CA", err)
-	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(pem)
 	logging := zap.NewProductionConfig()
 	logging.OutputPaths = []string{"client.log"}
 	logging.DisableStacktrace = true
 	user := number % *users
 	client, err := clientv3.New(clientv3.Config{
 		Endpoints:   urls,
-		TLS:         &tls.Config{RootCAs: roots},
+		TLS:         &tls.Config{RootCAs: authorities()},
 		Username:    fmt.Sprint("user", user),
 		Password:    fmt.Sprint("password", user),
 		DialTimeout: timeout,
@@ -47,6 +43,14 @@ func connectTo(urls []string, number int, timeout time.Duration) *clientv3.Clien
 	})
 	must("log in", err)
 	return client
+}
+
+func authorities() *x509.CertPool {
+	pem, err := os.ReadFile(*caFile)
+	must("read the CA", err)
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(pem)
+	return roots
 }
 
 // please returns when the test has carried out the request.

@@ -11,20 +11,17 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-const (
-	crowdSize    = 1000
-	servedWithin = time.Minute
-)
+const servedWithin = time.Minute
 
 func crowd() {
-	var clients [crowdSize]*clientv3.Client
-	var watchers [crowdSize]*watcher
+	clients := make([]*clientv3.Client, *crowdSize)
+	watchers := make([]*watcher, *crowdSize)
 	start := time.Now()
 	allAtOnce(func(i int) {
 		clients[i] = connect(i, runTimeMax)
 		watchers[i] = watch(clients[i])
 	})
-	log.Printf("%d clients of %d users watch after %.1f s", crowdSize, *users, time.Since(start).Seconds())
+	log.Printf("%d clients of %d users watch after %.1f s", *crowdSize, *users, time.Since(start).Seconds())
 
 	start = time.Now()
 	for node := range nodes {
@@ -51,7 +48,7 @@ func crowd() {
 
 func allAtOnce(call func(i int)) {
 	var calls sync.WaitGroup
-	for i := range crowdSize {
+	for i := range *crowdSize {
 		calls.Go(func() { call(i) })
 	}
 	calls.Wait()

@@ -13,9 +13,12 @@ import (
 const runTimeMax = 10 * time.Minute
 
 var (
-	scenario  = flag.String("scenario", "", "planned, faults or crowd")
+	scenario  = flag.String("scenario", "", "planned, faults, crowd or idle")
 	endpoints = flag.String("endpoints", "", "URLs of the nodes, separated by commas")
 	caFile    = flag.String("cacert", "", "file with the CA of the nodes")
+	certFile  = flag.String("cert", "", "file with the certificate of idle clients")
+	keyFile   = flag.String("key", "", "file with its key")
+	crowdSize = flag.Int("clients", 1000, "number of clients in a crowd")
 	users     = flag.Int("users", 1, "number of users: user0 has password0, and so on")
 	long      = flag.Bool("long", false, "more rounds and a longer outage")
 )
@@ -32,6 +35,8 @@ func main() {
 		faults()
 	case "crowd":
 		crowd()
+	case "idle":
+		idle()
 	default:
 		log.Fatalf("unknown scenario %q", *scenario)
 	}

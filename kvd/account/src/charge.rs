@@ -34,9 +34,24 @@ pub struct Charge {
     pub(crate) bytes: usize,
 }
 
-struct Charged<B> {
+/// One reader of a value of the store.
+struct SharedCharge {
+    holder: Arc<Holder>,
+    address: usize,
+    bytes: usize,
+}
+
+struct Guarded<B, G> {
     bytes: B,
-    _charge: Charge,
+    _guard: G,
+}
+
+/// Lets a guard last as long as these bytes, in whichever queue they wait.
+pub fn attach(bytes: impl AsRef<[u8]> + Send + 'static, guard: impl Send + 'static) -> Bytes {
+    Bytes::from_owner(Guarded {
+        bytes,
+        _guard: guard,
+    })
 }
 
 impl Sums {
@@ -84,12 +99,9 @@ impl Charge {
         }
     }
 
-    /// Lets the charge last as long as these bytes, in whichever queue they wait.
+    /// Lets the charge last as long as these bytes.
     pub fn attach(self, bytes: impl AsRef<[u8]> + Send + 'static) -> Bytes {
-        Bytes::from_owner(Charged {
-            bytes,
-            _charge: self,
-        })
+        attach(bytes, self)
     }
 }
 
@@ -99,7 +111,45 @@ impl Drop for Charge {
     }
 }
 
-impl<B: AsRef<[u8]>> AsRef<[u8]> for Charged<B> {
+impl Holder {
+    /// Charges an answer that is a value of the store, and may outlast its key. The account counts it
+    /// once. Each reader counts it in full, because each one keeps it alive.
+    pub fn charge_shared(self: &Arc<Holder>, value: Bytes) -> Bytes {
+        let (address, bytes) = (value.as_ptr().addr(), value.len());
+        let mut values = self.account.shared_values.lock();
+        let readers = values.entry((address, bytes)).or_default();
+        *readers += 1;
+        self.add(Kind::Answer, bytes);
+        if *readers > 1 {
+            self.account.sums.subtract(Kind::Answer, bytes);
+        }
+        let holder = self.clone();
+        attach(
+            value,
+            SharedCharge {
+                holder,
+                address,
+                bytes,
+            },
+        )
+    }
+}
+
+impl Drop for SharedCharge {
+    fn drop(&mut self) {
+        let key = (self.address, self.bytes);
+        let mut values = self.holder.account.shared_values.lock();
+        if let Some(readers @ 2..) = values.get_mut(&key) {
+            *readers -= 1;
+            self.holder.sums.subtract(Kind::Answer, self.bytes);
+        } else {
+            values.remove(&key);
+            self.holder.subtract(Kind::Answer, self.bytes);
+        }
+    }
+}
+
+impl<B: AsRef<[u8]>, G> AsRef<[u8]> for Guarded<B, G> {
     fn as_ref(&self) -> &[u8] {
         self.bytes.as_ref()
     }

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 
-use crate::door::SURPLUS_MAX;
-use crate::{ALLOWANCE_BYTES, Account, Door, Holder, Kind};
+use crate::listener::SURPLUS_MAX;
+use crate::{ALLOWANCE_BYTES, Account, Holder, Kind, Listener};
 
 /// A reader is slow after this time without progress.
 pub(crate) const SLOW_MS: u64 = 500;
@@ -19,22 +19,37 @@ impl Account {
     pub fn end_slow_readers(&self) {
         let kept = self.limit_of(Kind::Answer) / 2;
         let bytes = self.sums.of(Kind::Answer).saturating_sub(kept);
-        self.end_by_size(bytes, |it| {
-            let unread = it.held(Kind::Answer);
-            (unread > ALLOWANCE_BYTES / 8 && it.is_slow()).then_some(unread)
-        });
+        self.largest(bytes, |it| it.unread().filter(|_| it.is_slow()))
+            .for_each(end);
+    }
+
+    /// Ends the readers with the most unread answers, until those add up to `bytes`.
+    pub fn end_readers(&self, bytes: usize) {
+        self.largest(bytes, Holder::unread).for_each(end);
+    }
+
+    /// Dismisses connections with many watchers or in a crowd, until they add up to `bytes`.
+    pub fn dismiss_connections(&self, bytes: usize) {
+        let crowded = self.crowded_listener();
+        let size = |it: &Holder| {
+            let watchers = it.held(Kind::Watcher);
+            (Some(it.listener()?) == crowded || watchers > ALLOWANCE_BYTES)
+                .then(|| it.held(Kind::Connection) + watchers)
+        };
+        self.largest(bytes, size).for_each(|it| it.dismiss());
     }
 
     /// Ends the largest holders, until they add up to `bytes`. A connection within its allowance is
-    /// ended only while there are too many at its door.
+    /// ended only while there are too many at its listener.
     pub fn end_largest(&self, bytes: usize) {
-        let crowded = self.crowded_door();
-        self.end_by_size(bytes, |it| {
+        let crowded = self.crowded_listener();
+        let size = |it: &Holder| {
             let kinds = [Kind::Watcher, Kind::Request, Kind::Answer];
             let is_large = kinds.iter().any(|kind| it.held(*kind) > ALLOWANCE_BYTES);
-            let is_in_crowd = crowded.is_some() && it.door() == crowded;
+            let is_in_crowd = crowded.is_some() && it.listener() == crowded;
             (is_large || is_in_crowd).then(|| it.sums.total())
-        });
+        };
+        self.largest(bytes, size).for_each(end);
     }
 
     /// Ends the holders of the views that were taken before this turnover.
@@ -46,35 +61,30 @@ impl Account {
         }
     }
 
-    /// Of equal holders, the newest goes first.
-    fn end_by_size(&self, mut bytes: usize, size: impl Fn(&Holder) -> Option<usize>) {
-        let sized = self
-            .all()
-            .into_iter()
-            .filter_map(|it| Some((size(&it)?, it)));
-        let mut sized: Vec<_> = sized.filter(|(size, _)| *size > 0).collect();
+    /// The largest holders that add up to `bytes`. Of equal ones, the newest goes first.
+    fn largest(
+        &self,
+        mut bytes: usize,
+        size: impl Fn(&Holder) -> Option<usize>,
+    ) -> impl Iterator<Item = Arc<Holder>> {
+        let all = self.all().into_iter();
+        let mut sized = Vec::from_iter(all.filter_map(|it| Some((size(&it)?, it))));
         sized.sort_by_cached_key(|(size, it)| (it.is_ended(), Reverse((*size, it.id))));
-        for (size, holder) in sized {
-            if bytes == 0 {
-                return;
-            }
+        sized.into_iter().map_while(move |(size, holder)| {
+            let is_needed = bytes > 0;
             bytes = bytes.saturating_sub(size);
-            match &holder.parent {
-                // What a stream has passed to its connection stays there until the client reads.
-                Some(connection) if holder.is_ended() => connection.end(),
-                _ => holder.end(),
-            }
-        }
+            is_needed.then_some(holder)
+        })
     }
 
-    /// The door with the most connections, if there is no room for more.
-    fn crowded_door(&self) -> Option<Door> {
-        let mut counts = BTreeMap::<Door, usize>::new();
-        for door in self.all().iter().filter_map(|it| it.door()) {
-            *counts.entry(door).or_default() += 1;
+    /// The listener with the most connections, if there is no room for more.
+    fn crowded_listener(&self) -> Option<Listener> {
+        let mut counts = BTreeMap::<Listener, usize>::new();
+        for listener in self.all().iter().filter_map(|it| it.listener()) {
+            *counts.entry(listener).or_default() += 1;
         }
-        let (door, count) = counts.into_iter().max_by_key(|(_, count)| *count)?;
-        (count > SURPLUS_MAX && self.room(Kind::Connection) == 0).then_some(door)
+        let (listener, count) = counts.into_iter().max_by_key(|(_, count)| *count)?;
+        (count > SURPLUS_MAX && self.room(Kind::Connection) == 0).then_some(listener)
     }
 
     /// The lock is free afterwards, because a holder takes it when it is dropped.
@@ -87,7 +97,20 @@ impl Account {
     }
 }
 
+fn end(holder: Arc<Holder>) {
+    match &holder.parent {
+        // What a stream has passed to its connection stays there until the client reads.
+        Some(connection) if holder.is_ended() => connection.end(),
+        _ => holder.end(),
+    }
+}
+
 impl Holder {
+    /// Its unread answers, unless they are short.
+    fn unread(&self) -> Option<usize> {
+        Some(self.held(Kind::Answer)).filter(|bytes| *bytes > ALLOWANCE_BYTES / 8)
+    }
+
     fn is_slow(&self) -> bool {
         let patience_ms = match &self.parent {
             Some(connection) if connection.stalled_ms() < SLOW_MS => STREAM_SLOW_MS,

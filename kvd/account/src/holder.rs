@@ -1,17 +1,22 @@
 //! The memory of one connection, or of one stream within it.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering::{Relaxed, SeqCst};
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
 
+use kvd_api::cause::Limit;
+use kvd_api::protocol::Refusal;
 use parking_lot::Mutex;
-use tokio::sync::Notify;
+use tokio::sync::SetOnce;
 
 use crate::charge::Sums;
-use crate::{ALLOWANCE_BYTES, Account, Charge, Door, Kind};
+use crate::{ALLOWANCE_BYTES, Account, Charge, Kind, Listener};
 
 /// A reader makes progress each time that it has taken this many bytes.
 const PROGRESS_BYTES: usize = 64 << 10;
+
+/// The first bytes of a stream do not queue behind longer answers.
+const SHORT_STREAM_BYTES: usize = 256 << 10;
 
 const NO_VIEW: u64 = u64::MAX;
 
@@ -21,7 +26,7 @@ pub struct Holder {
     pub(crate) id: u64,
     pub(crate) account: Arc<Account>,
     /// `None` unless it is a connection.
-    pub(crate) door: Mutex<Option<Door>>,
+    pub(crate) listener: Mutex<Option<Listener>>,
     /// The connection of a stream.
     pub(crate) parent: Option<Arc<Holder>>,
     pub(crate) sums: Sums,
@@ -32,8 +37,8 @@ pub struct Holder {
     building: AtomicUsize,
     /// The turnover at which its view was taken.
     pub(crate) view_from: AtomicU64,
-    is_ended: AtomicBool,
-    ending: Notify,
+    dismissal: SetOnce<()>,
+    ending: SetOnce<()>,
 }
 
 /// Its holder keeps a view of the state until this is dropped.
@@ -51,15 +56,15 @@ impl Holder {
         Arc::new(Holder {
             id: account.last_id.fetch_add(1, Relaxed),
             account,
-            door: Mutex::default(),
+            listener: Mutex::default(),
             parent,
             sums: Sums::default(),
             progress_ms: AtomicU64::default(),
             sent_bytes: AtomicUsize::default(),
             building: AtomicUsize::default(),
             view_from: AtomicU64::new(NO_VIEW),
-            is_ended: AtomicBool::default(),
-            ending: Notify::new(),
+            dismissal: SetOnce::new(),
+            ending: SetOnce::new(),
         })
     }
 
@@ -67,6 +72,11 @@ impl Holder {
     pub fn stream(self: &Arc<Holder>) -> Arc<Holder> {
         let stream = Holder::new(self.account.clone(), Some(self.clone()));
         self.account.register(stream)
+    }
+
+    /// Its account.
+    pub fn account(&self) -> &Arc<Account> {
+        &self.account
     }
 
     /// Its charges of one kind.
@@ -78,7 +88,8 @@ impl Holder {
     /// to be served.
     pub fn may_take(&self, kind: Kind, bytes: usize) -> bool {
         // A connection can have thousands of streams, so these have no allowance.
-        let is_allowed = self.parent.is_none() && self.held(kind) + bytes <= ALLOWANCE_BYTES;
+        let is_allowed =
+            self.parent.is_none() && self.held(kind) + bytes <= self.account.allowance();
         is_allowed || self.account.room(kind) > 0
     }
 
@@ -95,6 +106,7 @@ impl Holder {
     /// Charges an answer for which the client has to wait.
     pub fn build(self: &Arc<Holder>, bytes: usize) -> Building {
         self.building.fetch_add(1, Relaxed);
+        self.account.building_bytes.fetch_add(bytes, Relaxed);
         Building(self.charge(Kind::Answer, bytes))
     }
 
@@ -103,7 +115,7 @@ impl Holder {
         self.may_take(kind, bytes).then(|| self.charge(kind, bytes))
     }
 
-    /// Charges memory up to one and a half times the limit of its kind.
+    /// Charges memory up to a little beyond the limit of its kind.
     pub fn try_charge_spare(self: &Arc<Holder>, kind: Kind, bytes: usize) -> Option<Charge> {
         self.account
             .has_spare(kind)
@@ -112,6 +124,11 @@ impl Holder {
 
     /// Waits for room to build an answer, in the order of arrival.
     pub async fn reserve(self: &Arc<Holder>, bytes: usize) -> Charge {
+        let is_short =
+            self.parent.is_some() && self.sent_bytes.load(Relaxed) + bytes <= SHORT_STREAM_BYTES;
+        if is_short && self.account.has_spare(Kind::Answer) {
+            return self.charge(Kind::Answer, bytes);
+        }
         let _first = self.account.queue.lock().await;
         while self.account.room(Kind::Answer) == 0 {
             self.account.freed.notified().await;
@@ -131,30 +148,44 @@ impl Holder {
 
     /// Notes that its client has taken this many bytes.
     pub fn note_sent(&self, bytes: usize) {
-        if self.sent_bytes.fetch_add(bytes, Relaxed) + bytes >= PROGRESS_BYTES {
-            self.sent_bytes.store(0, Relaxed);
+        if self.sent_bytes.fetch_add(bytes, Relaxed) % PROGRESS_BYTES + bytes >= PROGRESS_BYTES {
             self.note_progress();
         }
     }
 
     /// Whether the node needs its memory back.
     pub fn is_ended(&self) -> bool {
-        self.is_ended.load(SeqCst)
+        self.ending.initialized()
     }
 
     /// Waits until the node needs its memory back.
     pub async fn ended(&self) {
-        let ending = self.ending.notified();
-        if !self.is_ended() {
-            ending.await;
+        self.ending.wait().await;
+    }
+
+    /// Whether this connection is to tell its client that there is no room for it, and to close.
+    pub fn is_dismissed(&self) -> bool {
+        self.dismissal.initialized()
+    }
+
+    /// Waits until this connection [is dismissed](Holder::is_dismissed), and returns the reason.
+    pub async fn dismissed(&self) -> Refusal {
+        self.dismissal.wait().await;
+        Limit::ConnectionMemory.overloaded(self.account.budget.0.load(Relaxed) as u64)
+    }
+
+    /// The second call ends the connection.
+    pub(crate) fn dismiss(&self) {
+        match self.dismissal.set(()) {
+            Ok(()) => self.account.note_turned_away(),
+            Err(_) => self.end(),
         }
     }
 
     pub(crate) fn end(&self) {
-        if !self.is_ended.swap(true, SeqCst) {
+        if self.ending.set(()).is_ok() {
             self.account.ended.fetch_add(1, Relaxed);
             self.note_progress();
-            self.ending.notify_waiters();
         }
     }
 
@@ -198,7 +229,9 @@ impl Drop for Holder {
 
 impl Drop for Building {
     fn drop(&mut self) {
-        self.0.holder.building.fetch_sub(1, Relaxed);
+        let Charge { holder, bytes, .. } = &self.0;
+        holder.building.fetch_sub(1, Relaxed);
+        holder.account.building_bytes.fetch_sub(*bytes, Relaxed);
     }
 }
 

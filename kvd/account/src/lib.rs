@@ -1,18 +1,24 @@
-//! The memory that the clients of a node hold, through all its APIs.
+//! What the clients of a node may take, through all its APIs. See `docs/dev/design/026`.
 //!
-//! Each connection is a [`Holder`], and so is each stream of answers within one. A holder takes a
-//! [`Charge`] for what it keeps in memory. The node sets the limit for their sum, and ends holders
-//! if waiting does not help. See `docs/dev/design/026`.
+//! - Connections pass a [`Lobby`], and then need one of the [`Slots`] of their listener.
+//! - Each connection is a [`Holder`], and so is each stream of answers within one. A holder takes a
+//!   [`Charge`] for what it keeps in memory. The node sets the limit for their sum.
+//! - A large request is an [`Upload`], which waits before it is read.
+//! - Long work shares a [`TimeSlice`].
 
 #![forbid(unsafe_code)]
 
 mod charge;
-mod door;
 mod ending;
 mod holder;
+mod listener;
+mod lobby;
 mod metered;
+mod slots;
 #[cfg(test)]
 mod tests;
+mod time_slice;
+mod upload;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
@@ -23,39 +29,68 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use self::charge::Sums;
-pub use self::charge::{Charge, Kind};
-pub use self::door::Door;
-use self::door::Surplus;
+pub use self::charge::{Charge, Kind, attach};
 pub use self::holder::{Building, Holder, ViewGuard};
+use self::listener::Surplus;
+pub use self::listener::{Listener, Listener as Door};
+pub use self::lobby::{Lobby, Seat};
 pub use self::metered::Metered;
+pub use self::slots::{Slot, Slots};
+pub use self::time_slice::TimeSlice;
+pub use self::upload::Upload;
+use self::upload::Uploads;
 
-/// What a holder may always take of each kind. So probes, renewals and
-/// small reads never wait for other clients.
+/// What a connection may always take of each kind. So probes, renewals and small reads never wait
+/// for other clients.
 pub const ALLOWANCE_BYTES: usize = 64 << 10;
 
-/// The account of one node.
-#[derive(Debug)]
+/// The same among thousands of connections, which may all use it at once. One watch fits.
+const ALLOWANCE_BYTES_MIN: usize = 24 << 10;
+
+/// The account of one node. By default it has no limit.
+#[derive(Debug, Default)]
 pub struct Account {
-    limit: AtomicUsize,
+    budget: Bound,
+    limit: Bound,
     sums: Sums,
+    /// The readers of each value of the store, by its address and length.
+    shared_values: Mutex<BTreeMap<(usize, usize), usize>>,
+    building_bytes: AtomicUsize,
+    uploads: Uploads,
     /// The time of the node, which stands still while the node is paused.
     now_ms: AtomicU64,
     turnover: AtomicU64,
     views: AtomicUsize,
     ended: AtomicU64,
+    turned_away: AtomicU64,
     last_id: AtomicU64,
     /// The holders that can be ended, oldest first.
     holders: Mutex<BTreeMap<u64, Weak<Holder>>>,
-    surplus: Mutex<BTreeMap<Door, Surplus>>,
+    surplus: Mutex<BTreeMap<Listener, Surplus>>,
     /// Those who wait for room to answer. The lock is fair.
     queue: tokio::sync::Mutex<()>,
     freed: Notify,
 }
 
+/// A number of bytes.
+#[derive(Debug)]
+struct Bound(AtomicUsize);
+
+impl Default for Bound {
+    fn default() -> Bound {
+        Bound(usize::MAX.into())
+    }
+}
+
 impl Account {
+    /// Sets the memory of the whole node. Reserves, allowances and the room for uploads follow it.
+    pub fn set_budget(&self, bytes: usize) {
+        self.budget.0.store(bytes, Relaxed);
+    }
+
     /// Sets the limit for all charges together, and the time.
     pub fn tick(&self, limit: usize, now_ms: u64) {
-        self.limit.store(limit, Relaxed);
+        self.limit.0.store(limit, Relaxed);
         self.now_ms.store(now_ms, Relaxed);
         self.freed.notify_one();
     }
@@ -70,29 +105,52 @@ impl Account {
         self.sums.total()
     }
 
-    /// The bytes that are left for one kind.
-    ///
-    /// Each kind can count on a quarter. Otherwise connections and watchers could keep requests from
-    /// being read, and requests could keep themselves from being answered.
-    pub fn room(&self, kind: Kind) -> usize {
-        self.limit_of(kind).saturating_sub(self.sums.of(kind))
+    /// The charges of one kind.
+    pub fn held(&self, kind: Kind) -> usize {
+        self.sums.of(kind)
     }
 
+    /// The charges of answers that are not [built](Holder::build) yet, so that no measurement sees them.
+    pub fn building_bytes(&self) -> usize {
+        self.building_bytes.load(Relaxed)
+    }
+
+    /// The bytes that are left for one kind.
+    pub fn room(&self, kind: Kind) -> usize {
+        self.limit_of(kind).saturating_sub(self.held(kind))
+    }
+
+    /// Connections and watchers leave a reserve to requests, and all of them one to answers. In
+    /// return they may pass the limit by a little, so that unread answers keep nobody out.
     fn limit_of(&self, kind: Kind) -> usize {
-        let quarter = self.limit.load(Relaxed) / 4;
-        let [connections, watchers, requests] =
-            [Kind::Connection, Kind::Watcher, Kind::Request].map(|it| self.sums.of(it));
-        let left = match kind {
-            Kind::Connection => (2 * quarter).saturating_sub(watchers),
-            Kind::Watcher => (2 * quarter).saturating_sub(connections),
-            Kind::Request => (3 * quarter).saturating_sub(connections + watchers),
-            Kind::Answer => (4 * quarter).saturating_sub(connections + watchers + requests),
+        let (limit, reserve) = (self.limit.0.load(Relaxed), self.reserve());
+        let (requests, answers) = (self.held(Kind::Request), self.held(Kind::Answer));
+        let (left_to_later, held_by_later) = match kind {
+            Kind::Connection | Kind::Watcher => (2 * reserve, requests + answers),
+            Kind::Request => (reserve, answers),
+            Kind::Answer => (0, 0),
         };
-        left.max(quarter)
+        let earlier = self
+            .charged()
+            .saturating_sub(self.held(kind) + held_by_later);
+        let later = left_to_later.max(held_by_later.saturating_sub(left_to_later / 2));
+        limit.saturating_sub(earlier + later).max(reserve)
+    }
+
+    /// What each kind can count on.
+    fn reserve(&self) -> usize {
+        (self.budget.0.load(Relaxed) / 64).min(self.limit.0.load(Relaxed) / 4)
+    }
+
+    /// The connections share a sixteenth of the budget.
+    fn allowance(&self) -> usize {
+        let connections = self.held(Kind::Connection) / Listener::Etcd.connection_bytes();
+        (self.budget.0.load(Relaxed) / 16 / connections.max(1))
+            .clamp(ALLOWANCE_BYTES_MIN, ALLOWANCE_BYTES)
     }
 
     fn has_spare(&self, kind: Kind) -> bool {
-        self.sums.of(kind) / 3 <= self.limit_of(kind) / 2
+        self.held(kind).saturating_sub(self.reserve()) <= self.limit_of(kind)
     }
 
     /// Whether an answer waits for room, or small answers have taken far more than there was.
@@ -110,6 +168,16 @@ impl Account {
         self.ended.load(Relaxed)
     }
 
+    /// Counts a client that gets no connection, or no memory for a call.
+    pub fn note_turned_away(&self) {
+        self.turned_away.fetch_add(1, Relaxed);
+    }
+
+    /// How many clients have been turned away.
+    pub fn turned_away_count(&self) -> u64 {
+        self.turned_away.load(Relaxed)
+    }
+
     /// Opens a holder for a part of the node itself. It is never ended.
     pub fn own(self: &Arc<Account>) -> Arc<Holder> {
         Holder::new(self.clone(), None)
@@ -120,24 +188,5 @@ impl Account {
             .lock()
             .insert(holder.id, Arc::downgrade(&holder));
         holder
-    }
-}
-
-impl Default for Account {
-    /// Without a limit.
-    fn default() -> Account {
-        Account {
-            limit: AtomicUsize::new(usize::MAX),
-            sums: Sums::default(),
-            now_ms: AtomicU64::default(),
-            turnover: AtomicU64::default(),
-            views: AtomicUsize::default(),
-            ended: AtomicU64::default(),
-            last_id: AtomicU64::default(),
-            holders: Mutex::default(),
-            surplus: Mutex::default(),
-            queue: tokio::sync::Mutex::default(),
-            freed: Notify::new(),
-        }
     }
 }

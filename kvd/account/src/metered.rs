@@ -57,17 +57,6 @@ impl<S> Metered<S> {
         }
         polled
     }
-
-    fn written(
-        &mut self,
-        context: &mut Context<'_>,
-        polled: Poll<io::Result<usize>>,
-    ) -> Poll<io::Result<usize>> {
-        let bytes = ready!(self.unless_ended(context, polled))?;
-        self.holder().note_sent(bytes);
-        self.unanswered.resize(0);
-        Poll::Ready(Ok(bytes))
-    }
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
@@ -99,12 +88,11 @@ impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
 
 impl<S: AsyncWrite + Unpin> AsyncWrite for Metered<S> {
     fn poll_write(
-        mut self: Pin<&mut Self>,
+        self: Pin<&mut Self>,
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        let polled = Pin::new(&mut self.stream).poll_write(context, bytes);
-        self.written(context, polled)
+        self.poll_write_vectored(context, &[io::IoSlice::new(bytes)])
     }
 
     fn poll_write_vectored(
@@ -113,7 +101,10 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Metered<S> {
         parts: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let polled = Pin::new(&mut self.stream).poll_write_vectored(context, parts);
-        self.written(context, polled)
+        let bytes = ready!(self.unless_ended(context, polled))?;
+        self.holder().note_sent(bytes);
+        self.unanswered.resize(0);
+        Poll::Ready(Ok(bytes))
     }
 
     fn is_write_vectored(&self) -> bool {

@@ -6,8 +6,8 @@ use futures_util::{FutureExt, StreamExt};
 use tokio::io::AsyncWriteExt;
 
 use super::*;
-use crate::door::SURPLUS_MAX;
 use crate::ending::SLOW_MS;
+use crate::listener::SURPLUS_MAX;
 
 const LIMIT: usize = 4 << 20;
 
@@ -20,20 +20,20 @@ fn account() -> Arc<Account> {
 #[test]
 fn large_answer_waits_for_room_and_a_small_one_does_not() {
     let account = account();
-    let [first, second] = [Door::Http; 2].map(|door| account.connect(door));
+    let [first, second] = [Listener::Http; 2].map(|listener| account.connect(listener));
     let unread = first.charge(Kind::Answer, LIMIT).attach(b"unread");
     assert!(second.may_take(Kind::Answer, ALLOWANCE_BYTES));
     let mut large = pin!(second.reserve(2 * LIMIT));
     assert!(large.as_mut().now_or_never().is_none() && account.needs_room());
     drop((unread, first));
     assert!(large.now_or_never().is_some());
-    assert_eq!(account.charged(), Door::Http.connection_bytes());
+    assert_eq!(account.charged(), Listener::Http.connection_bytes());
 }
 
 #[test]
 fn watchers_leave_room_for_requests_and_those_for_answers() {
     let account = account();
-    let holder = account.connect(Door::Http);
+    let holder = account.connect(Listener::Http);
     let _watchers = holder.try_charge(Kind::Watcher, LIMIT).unwrap();
     let _requests = holder.try_charge(Kind::Request, LIMIT).unwrap();
     assert!(!holder.may_take(Kind::Request, 1));
@@ -43,7 +43,7 @@ fn watchers_leave_room_for_requests_and_those_for_answers() {
 #[test]
 fn only_the_largest_slow_readers_are_ended() {
     let account = account();
-    let holders = [Door::Http; 3].map(|door| account.connect(door));
+    let holders = [Listener::Http; 3].map(|listener| account.connect(listener));
     let [fast, large, small] = &holders;
     let sizes = [(fast, LIMIT / 3), (large, LIMIT / 4), (small, LIMIT / 8)];
     let _unread = sizes.map(|(holder, bytes)| holder.charge(Kind::Answer, bytes));
@@ -58,7 +58,7 @@ fn only_the_largest_slow_readers_are_ended() {
 #[test]
 fn client_is_no_slow_reader_while_its_answer_is_built() {
     let account = account();
-    let holder = account.connect(Door::Http);
+    let holder = account.connect(Listener::Http);
     let building = holder.build(LIMIT);
     account.tick(LIMIT, SLOW_MS);
     account.end_slow_readers();
@@ -73,7 +73,7 @@ fn client_is_no_slow_reader_while_its_answer_is_built() {
 #[test]
 fn connection_ends_only_if_its_ended_stream_keeps_the_memory() {
     let account = account();
-    let connection = account.connect(Door::Etcd);
+    let connection = account.connect(Listener::Etcd);
     let stream = connection.stream();
     let _unread = stream.charge(Kind::Answer, LIMIT);
     account.tick(LIMIT, SLOW_MS);
@@ -86,19 +86,22 @@ fn connection_ends_only_if_its_ended_stream_keeps_the_memory() {
 }
 
 #[test]
-fn connections_without_room_displace_only_each_other_at_their_door() {
+fn connections_without_room_displace_only_each_other_at_their_listener() {
     let account = account();
-    let early = account.connect(Door::Lobby);
+    let early = account.connect(Listener::Lobby);
     let own = account.own();
     let full = own.charge(Kind::Connection, LIMIT);
-    let formerly_surplus = account.connect(Door::Lobby);
+    let formerly_surplus = account.connect(Listener::Lobby);
     drop(full);
-    let known = account.connect(Door::Lobby);
+    let known = account.connect(Listener::Lobby);
     let _full = own.charge(Kind::Connection, LIMIT);
-    known.enter(Door::Http);
-    let late = Vec::from_iter((0..=SURPLUS_MAX).map(|_| account.connect(Door::Lobby)));
-    assert!(late[0].is_ended() && !early.is_ended() && !formerly_surplus.is_ended());
-    assert_eq!(account.ended_count(), 1);
+    known.enter(Listener::Http);
+    let late = Vec::from_iter((0..=SURPLUS_MAX).map(|_| account.connect(Listener::Lobby)));
+    assert!(late[0].is_dismissed() && !early.is_dismissed() && !formerly_surplus.is_dismissed());
+    assert_eq!((account.turned_away_count(), account.ended_count()), (1, 0));
+    let _call = late[0].charge(Kind::Request, 6 << 10);
+    let _later = Vec::from_iter((0..SURPLUS_MAX).map(|_| account.connect(Listener::Lobby)));
+    assert!(!late[0].is_ended() && late[1].is_ended());
     account.end_largest(usize::MAX);
     assert!(early.is_ended() && !known.is_ended());
 }
@@ -106,7 +109,7 @@ fn connections_without_room_displace_only_each_other_at_their_door() {
 #[test]
 fn old_views_are_ended_and_new_ones_stay() {
     let account = account();
-    let [old, new] = [Door::Http; 2].map(|door| account.connect(door));
+    let [old, new] = [Listener::Http; 2].map(|listener| account.connect(listener));
     let outer = old.keep_view();
     account.set_turnover(10);
     drop(old.keep_view());
@@ -119,7 +122,7 @@ fn old_views_are_ended_and_new_ones_stay() {
 
 #[test]
 fn connection_that_has_only_flushed_is_woken_when_it_is_ended() {
-    let holder = account().connect(Door::Http);
+    let holder = account().connect(Listener::Http);
     let mut stream = Metered::new(tokio::io::sink(), holder.clone());
     let server = std::future::poll_fn(|context| match pin!(stream.flush()).poll(context) {
         Poll::Ready(Ok(())) => Poll::Pending,
@@ -130,4 +133,46 @@ fn connection_that_has_only_flushed_is_woken_when_it_is_ended() {
     assert!(tasks.next().now_or_never().is_none());
     holder.end();
     assert!(matches!(tasks.next().now_or_never(), Some(Some(Err(_)))));
+}
+
+#[test]
+fn shared_value_is_charged_once_until_its_last_reader_has_it() {
+    let account = account();
+    let value = bytes::Bytes::from(vec![0; LIMIT / 4]);
+    let [first, last] = [(); 2].map(|()| account.own().charge_shared(value.clone()));
+    assert_eq!(account.charged(), value.len());
+    drop(first);
+    assert_eq!(account.charged(), value.len());
+    drop(last);
+    assert_eq!(account.charged(), 0);
+}
+
+#[test]
+fn unread_answers_keep_out_neither_a_connection_nor_a_short_list() {
+    let account = account();
+    account.set_budget(4 * LIMIT);
+    let _watchers = account.own().charge(Kind::Watcher, LIMIT / 2);
+    let _unread = account.own().charge(Kind::Answer, LIMIT / 2);
+    assert!(account.room(Kind::Watcher) > 0);
+    let stream = account.connect(Listener::Etcd).stream();
+    assert!(stream.reserve(50_000).now_or_never().is_some());
+    stream.note_sent(LIMIT);
+    assert!(stream.reserve(50_000).now_or_never().is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn silent_upload_ends_early_only_if_there_is_no_room_to_set_it_aside() {
+    let account = account();
+    account.set_budget(32 * LIMIT);
+    let mut silent = Vec::new();
+    for _ in 0..3 {
+        let mut upload = account.upload(LIMIT);
+        upload.take().await;
+        silent.push(tokio::spawn(
+            async move { upload.bear_silence(LIMIT - 1).await },
+        ));
+    }
+    account.upload(LIMIT).take().await;
+    silent.pop().unwrap().await.unwrap();
+    assert!(silent.iter().all(|it| !it.is_finished()));
 }

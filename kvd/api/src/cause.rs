@@ -95,6 +95,8 @@ limits! {
     MemberChange "a change of the members",
     Views "readers of many pages",
     Backups "backups",
+    EtcdConnections "connections" by "limits.etcd_clients",
+    ConnectionMemory "connections for the memory budget",
 }
 
 /// The words by which a cause is recognised in a text that is not part of a [`Refusal`].
@@ -129,6 +131,8 @@ pub enum Phrase {
     WatchDenied,
     /// A refusal for memory, as the etcd API passes it on.
     OutOfMemory,
+    /// The note of a member that has no memory or no slot for some clients.
+    TurnsClientsAway,
 }
 
 /// The error of a system call at the end of a message.
@@ -202,6 +206,7 @@ impl Phrase {
             Phrase::HangingSync => "its disk hangs: a sync does not end",
             Phrase::MemoryFull => "its memory is full",
             Phrase::OtherCluster => "a second cluster runs beside this one",
+            Phrase::TurnsClientsAway => "it turns clients away",
             Phrase::UnfitLeader => "is not fit to lead",
             Phrase::TooManyConnections => {
                 "too many connections (limits.clients or limits.clients_per_identity)"
@@ -233,6 +238,7 @@ impl Phrase {
             | Phrase::TooManyTunnels
             | Phrase::RecursionLimit
             | Phrase::OutOfMemory
+            | Phrase::TurnsClientsAway
             | Phrase::WatchDenied => text.contains(self.text()),
         }
     }
@@ -279,7 +285,7 @@ pub(crate) fn overload(what: &str, limit: u64) -> String {
             let budget = format!("a member has a budget of {} MiB", limit >> 20);
             return format!("{}: {budget}", Phrase::OutOfMemory.text());
         }
-        Some(Limit::WaitingRequests | Limit::RequestMemory) => " bytes",
+        Some(Limit::WaitingRequests | Limit::RequestMemory | Limit::ConnectionMemory) => " bytes",
         // Each of these names stands for a count and for a size. Neither can be configured, so the
         // number tells them apart.
         Some(Limit::Sessions) if limit == sessions.total_result_bytes as u64 => " bytes of results",

@@ -198,12 +198,14 @@ pub fn assess(survey: &Survey) -> Health {
         cause,
         missing_links: links.lines(),
         slow: member::slow_disks(survey, &problems),
-        meets_other_cluster: !survey.other_clusters().is_empty(),
+        meets_other_cluster: !survey.notes_of(Phrase::OtherCluster).is_empty(),
         problems,
     };
     health.reasons = reasons(&health, &members);
     health.reasons.extend(grouped(&survey.full_memories()));
-    health.reasons.extend(grouped(&survey.other_clusters()));
+    for cause in [Phrase::OtherCluster, Phrase::TurnsClientsAway] {
+        health.reasons.extend(grouped(&survey.notes_of(cause)));
+    }
     if health.cause.is_some() {
         health.state = State::Unavailable;
     } else if !health.reasons.is_empty() {
@@ -283,6 +285,9 @@ fn degradation(health: &Health, survey: &Survey) -> Vec<String> {
     }
     if !survey.full_memories().is_empty() {
         parts.push("the memory is full, so new keys are refused".to_owned());
+    }
+    if !survey.notes_of(Phrase::TurnsClientsAway).is_empty() {
+        parts.push("clients are turned away".to_owned());
     }
     if health.meets_other_cluster {
         parts.push(Phrase::OtherCluster.text().to_owned());

@@ -45,9 +45,13 @@ pub mod memory;
 pub mod names;
 pub mod nested;
 pub mod protocol;
+#[doc(hidden)]
+pub mod quota;
 pub mod rights;
 #[doc(hidden)]
-pub mod share;
+pub mod share {
+    pub use crate::quota::{Claim as Portion, Quotas as Shares};
+}
 pub mod span;
 pub mod status;
 pub mod table;

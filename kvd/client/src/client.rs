@@ -249,6 +249,7 @@ impl Client {
         options.timeout = options.timeout.min(TIMEOUT_MAX);
         let (engine, inbox) = mpsc::unbounded_channel();
         let engine_options = EngineOptions {
+            timeout: options.timeout,
             retry_overloaded: options.retry_overloaded,
             prefer_leader: options.prefer_leader,
             session_name: rand::random(),

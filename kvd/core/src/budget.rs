@@ -124,8 +124,8 @@ impl Budget {
         (self.0 / 16 / (32 << 10)) as usize
     }
 
-    /// For connections, requests and answers, if the rest of the node takes `other_bytes`. Charges
-    /// are estimates, so they never get all that the data leaves.
+    #[deprecated = "see `Measurement::client_limit`"]
+    #[doc(hidden)]
     pub fn client_bytes(self, data_bytes: u64, other_bytes: u64) -> u64 {
         let left = self.short_bytes().saturating_sub(other_bytes);
         left.min(self.0.saturating_sub(data_bytes) / 3)

@@ -1,5 +1,5 @@
-//! Decides who gives memory back when a node has too little. A measurement goes in, and actions
-//! come out. See `docs/dev/design/026`.
+//! Decides how much memory clients get, and who gives it back when a node has too little. A
+//! measurement goes in, and actions come out. See `docs/dev/design/026`.
 
 #[cfg(test)]
 mod tests;
@@ -21,12 +21,14 @@ const FRAGMENTED_TICKS: u64 = 2_000 / TICK_MS;
 const REPACK_TICKS: u64 = 1_000 / TICK_MS;
 
 /// How near a node is to its budget.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Pressure {
-    /// The account of the clients is enough.
+    /// Nobody is ended.
     #[default]
     Normal,
-    /// Readers and backups that keep many old values end, so that writers need not wait.
+    /// Clients get the last room. Slow readers and spare history make way for them.
+    Short,
+    /// Those who have caused the shortage end, so that writers need not wait.
     Tight,
     /// Writers wait.
     Exhausted,
@@ -45,8 +47,16 @@ pub struct Measurement {
     pub used_bytes: u64,
     /// The part of it that is counted for the state.
     pub state_bytes: u64,
-    /// The part that is charged to clients.
+    /// The past revisions in the state.
+    pub history_bytes: u64,
+    /// What is charged to clients.
     pub client_bytes: u64,
+    /// Of that, connections and watchers.
+    pub connection_bytes: u64,
+    /// Of that, unread answers.
+    pub answer_bytes: u64,
+    /// Of those, the answers that take no memory yet.
+    pub building_bytes: u64,
     /// See [`Driver::turnover`](crate::driver::Driver::turnover).
     pub turnover: u64,
     /// Somebody keeps a view of the state.
@@ -66,6 +76,12 @@ pub enum Action {
     EndSlowReaders,
     /// End the readers and backups whose view was taken before this turnover.
     EndViews(u64),
+    /// End the largest readers, until they add up to this many bytes.
+    EndReaders(u64),
+    /// Have the cluster drop past revisions, down to this many bytes.
+    ShortenHistory(u64),
+    /// Dismiss connections that add up to this many bytes.
+    DismissConnections(u64),
     /// End the largest holders, until they add up to this many bytes.
     EndLargest(u64),
     /// Move all records, so that the allocator can return pages.
@@ -82,6 +98,46 @@ pub struct Policy {
     hopeful_at: u64,
     /// The memory that no count explained, at its lowest since the last pass.
     unexplained_bytes: u64,
+}
+
+impl Measurement {
+    /// The limit for the charges of clients until the next measurement.
+    pub fn client_limit(&self, budget: Budget) -> u64 {
+        let taken = self.used_bytes + self.building_bytes;
+        let free = budget.short_bytes().saturating_sub(taken);
+        let excess = taken.saturating_sub(budget.short_bytes());
+        // Charges are estimates, so they get only a part of a large room at a time.
+        let step = free.min(budget.0 / 16).max(free / 3);
+        (self.client_bytes + step)
+            .saturating_sub(excess)
+            .max(budget.0 / 16)
+    }
+
+    /// What to do about clients that take more than a node can spare, if there are any.
+    fn relief(&self, budget: Budget) -> Option<Action> {
+        let wanted = self.used_bytes.saturating_sub(budget.short_bytes()) / 2;
+        let unread = self.answer_bytes.saturating_sub(budget.0 / 16);
+        // The program and its caches take about a sixteenth.
+        let room = budget
+            .short_bytes()
+            .saturating_sub(self.state_bytes + budget.0 / 16);
+        let surplus = self
+            .connection_bytes
+            .saturating_sub(room.max(budget.0 / 16));
+        if unread > 0 {
+            return Some(Action::EndReaders(wanted.min(unread)));
+        }
+        let dismissal = Action::DismissConnections(wanted.min(surplus));
+        (surplus > 0).then(|| self.shorter_history(budget).unwrap_or(dismissal))
+    }
+
+    /// Many connections get the part of the history that a full store would not have.
+    fn shorter_history(&self, budget: Budget) -> Option<Action> {
+        let least = budget.share().history_bytes(budget.share().data_bytes());
+        let kept = self.history_bytes.saturating_sub(budget.0 / 64);
+        let is_due = self.connection_bytes > budget.0 / 64 && kept > least;
+        is_due.then_some(Action::ShortenHistory(kept))
+    }
 }
 
 impl Policy {
@@ -101,16 +157,20 @@ impl Policy {
         }
         let has_held = |ticks| is_critical || self.holds_writers() && since + ticks <= now.ticks;
         let mut actions = Vec::new();
-        if now.has_waiting_answers || self.holds_writers() {
+        let is_short = self.pressure >= Pressure::Short;
+        let is_tight = self.pressure >= Pressure::Tight;
+        if is_short && now.has_waiting_answers || now.used_bytes > budget.short_bytes() {
             actions.push(Action::EndSlowReaders);
         }
         if now.is_vacant {
             actions.push(Action::EndViews(u64::MAX));
-        } else if self.pressure == Pressure::Tight || self.holds_writers() {
+        } else if is_tight {
             // A view that keeps next to nothing alive is not the cause, and stays.
             let kept_bytes = budget.0 / if has_held(VIEW_TICKS) { 64 } else { 32 };
             actions.push(Action::EndViews(now.turnover.saturating_sub(kept_bytes)));
         }
+        let relief = now.relief(budget).filter(|_| is_tight);
+        actions.extend(relief.or(now.shorter_history(budget).filter(|_| is_short)));
         if is_critical || has_held(HOLDER_TICKS) && !now.is_saving {
             actions.push(Action::EndLargest(
                 (now.used_bytes - budget.exhausted_bytes()) / 2,
@@ -126,8 +186,13 @@ impl Policy {
     fn next_pressure(&mut self, budget: Budget, now: &Measurement) -> Pressure {
         let by_size = match now.used_bytes {
             used if used > budget.critical_bytes() => Pressure::Critical,
-            used if used > budget.exhausted_bytes() => Pressure::Exhausted,
+            used if used > budget.exhausted_bytes() && now.relief(budget).is_none() => {
+                Pressure::Exhausted
+            }
             used if used > budget.tight_bytes() => Pressure::Tight,
+            used if used + now.building_bytes + budget.0 / 16 > budget.short_bytes() => {
+                Pressure::Short
+            }
             _ => Pressure::Normal,
         };
         let may_free = now.client_bytes > budget.0 / 16 || now.has_views;

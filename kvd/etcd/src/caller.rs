@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use kvd_account::{ALLOWANCE_BYTES, Door, Holder, Kind};
+use kvd_account::{ALLOWANCE_BYTES, Holder, Kind, Listener};
 use kvd_api::access::Access;
 use kvd_api::audit::Trail;
 use kvd_api::auth::{Operation, Principal, Role};
@@ -36,13 +36,13 @@ pub trait Waiting: Send + Sync + 'static {
     /// A password has arrived. Its check may have to wait for those of other callers.
     fn logs_in(&self);
 
-    /// Finds a lasting place for the connection. It is called once.
+    /// Finds a lasting slot for the connection. It is called once.
     ///
     /// # Errors
     /// Why there is none. The calls then end as those [beyond the limit](Caller::beyond_limit).
     fn take_place(&self) -> Result<(), String>;
 
-    /// The same for those who count the places of each user.
+    /// The same for those who count the slots of each user.
     ///
     /// # Errors
     /// As for [`Waiting::take_place`].
@@ -69,15 +69,18 @@ enum Proof<U> {
 }
 
 impl Caller {
+    fn new(from: IpAddr, takes_any_host: bool, proof: Proof<Principal>) -> Caller {
+        Caller {
+            from,
+            takes_any_host,
+            proof,
+            trail: None,
+        }
+    }
+
     /// A caller whose calls have the rights of this principal, unless they carry a token.
     pub fn known(principal: Principal, from: IpAddr, is_tls: bool) -> Caller {
-        let proof = Proof::Known(principal);
-        Caller {
-            trail: None,
-            from,
-            takes_any_host: is_tls,
-            proof,
-        }
+        Caller::new(from, is_tls, Proof::Known(principal))
     }
 
     /// Writes the actions, logins and refusals of the caller into a trail.
@@ -100,32 +103,21 @@ impl Caller {
 
     /// A caller with TLS but without a certificate.
     pub fn without_certificate(from: IpAddr, waiting: impl Waiting) -> Caller {
-        Caller {
-            trail: None,
-            from,
-            takes_any_host: true,
-            proof: Proof::Missing(Box::new(waiting)),
-        }
+        Caller::new(from, true, Proof::Missing(Box::new(waiting)))
     }
 
     /// A caller whose certificate is refused for this reason. No token helps it.
     pub fn refused(why: &str, from: IpAddr) -> Caller {
-        Caller {
-            trail: None,
+        Caller::new(
             from,
-            takes_any_host: true,
-            proof: Proof::Refused(Status::unauthenticated(format!("kvd: {why}"))),
-        }
+            true,
+            Proof::Refused(Status::unauthenticated(format!("kvd: {why}"))),
+        )
     }
 
     /// A caller for whom this node has no room. Its calls end with a code that sends it to another.
     pub fn beyond_limit(why: &str, from: IpAddr, is_tls: bool) -> Caller {
-        Caller {
-            trail: None,
-            from,
-            takes_any_host: is_tls,
-            proof: Proof::Refused(no_room(why)),
-        }
+        Caller::new(from, is_tls, Proof::Refused(no_room(why)))
     }
 }
 
@@ -138,7 +130,7 @@ pub(crate) struct Peer {
     pub(crate) trail: Option<Arc<dyn Trail>>,
     proof: Proof<Arc<User>>,
     /// The result of [`Waiting::take_place`].
-    place: OnceLock<Result<(), Status>>,
+    slot: OnceLock<Result<(), Status>>,
     /// The owner of the last valid token.
     last_owner: Mutex<Option<Arc<User>>>,
     /// Logins take turns. The last one is kept only while others wait.
@@ -160,19 +152,19 @@ impl Peer {
             Proof::Missing(waiting) => Proof::Missing(waiting),
             Proof::Refused(status) => Proof::Refused(status),
         };
-        let door = if matches!(proof, Proof::Known(_)) {
-            Door::Etcd
+        let listener = if matches!(proof, Proof::Known(_)) {
+            Listener::Etcd
         } else {
-            Door::Lobby
+            Listener::Lobby
         };
         Peer {
-            holder: shared.node.account().connect(door),
+            holder: shared.node.account().connect(listener),
             shared,
             from: caller.from,
             takes_any_host: caller.takes_any_host,
             trail: caller.trail,
             proof,
-            place: OnceLock::new(),
+            slot: OnceLock::new(),
             last_owner: Mutex::default(),
             last_login: Mutex::default(),
         }
@@ -231,7 +223,7 @@ impl Peer {
     /// The user of a call with a token.
     pub(crate) async fn bearer(&self, token: &str) -> Result<Arc<User>, Status> {
         self.admit()?;
-        let is_proven = self.is_known() || matches!(self.place.get(), Some(Ok(())));
+        let is_proven = self.is_known() || matches!(self.slot.get(), Some(Ok(())));
         let _waiting = (!is_proven).then(|| self.admit_unproven()).transpose()?;
         match self.shared.node.bearer(token).await {
             Ok(principal) => self.welcome(principal),
@@ -326,8 +318,8 @@ impl Peer {
         while failures < 2 {
             tokio::time::sleep(RECHECK_EVERY).await;
             let rights = Some(self.shared.node.rights().changed_at());
-            // The time of a connection without a place is limited elsewhere.
-            if self.place.get().is_none() {
+            // The time of a connection without a slot is limited elsewhere.
+            if self.slot.get().is_none() {
                 continue;
             }
             let is_admitted = self
@@ -374,10 +366,10 @@ impl Peer {
                 waiting
                     .take_place_for(&principal)
                     .map_err(|why| no_room(&why))?;
-                self.holder.enter(Door::Etcd);
+                self.holder.enter(Listener::Etcd);
                 Ok(())
             };
-            self.place.get_or_init(take).clone()?;
+            self.slot.get_or_init(take).clone()?;
         }
         let mut last = self.last_owner.lock();
         let same = last.take().filter(|last| last.principal == principal);
@@ -390,6 +382,6 @@ impl Peer {
     }
 }
 
-fn no_room(why: &str) -> Status {
+pub(crate) fn no_room(why: &str) -> Status {
     Status::unavailable(format!("kvd: {why}"))
 }

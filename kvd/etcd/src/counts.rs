@@ -7,12 +7,12 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use kvd_account::TimeSlice;
 use kvd_api::span::Span;
 use kvd_store::store::Store;
 use parking_lot::Mutex;
 use tonic::Status;
 
-use crate::pace::Pace;
 use crate::refusals::of_lost_revision;
 
 /// The lists whose last count is remembered.
@@ -40,17 +40,17 @@ impl Counts {
         store: &Store,
         span: &Span,
         revision: u64,
-        pace: &mut Pace,
+        time_slice: &mut TimeSlice,
     ) -> Result<u64, Status> {
         let Some(before) = self.take_page_before(span, revision) else {
-            let (count, steps) = walk(store, span, revision, pace).await?;
+            let (count, steps) = walk(store, span, revision, time_slice).await?;
             if steps >= STEPS_MIN {
                 self.remember(span, revision, count);
             }
             return Ok(count);
         };
         let (start, end) = (before.span.start().clone(), span.start().clone());
-        let (passed, _) = walk(store, &Span::Between { start, end }, revision, pace).await?;
+        let (passed, _) = walk(store, &Span::Between { start, end }, revision, time_slice).await?;
         let count = before.count.saturating_sub(passed);
         self.remember(span, revision, count);
         Ok(count)
@@ -92,7 +92,7 @@ async fn walk(
     store: &Store,
     span: &Span,
     revision: u64,
-    pace: &mut Pace,
+    time_slice: &mut TimeSlice,
 ) -> Result<(u64, usize), Status> {
     let (mut count, mut steps) = (0_u64, 0);
     for step in store
@@ -101,7 +101,7 @@ async fn walk(
     {
         count = count.wrapping_add_signed(step);
         steps += 1;
-        pace.step().await;
+        time_slice.step().await;
     }
     Ok((count, steps))
 }

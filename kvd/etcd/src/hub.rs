@@ -11,10 +11,11 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use kvd_account::TimeSlice;
 use kvd_api::cause::Limit;
 use kvd_api::command::KeyRange;
 use kvd_api::protocol::Refusal;
-use kvd_api::share::{Portion, Shares};
+use kvd_api::quota::{Claim, Quotas};
 use kvd_api::span::Span;
 use kvd_etcd_proto::Error;
 use kvd_store::history::WatchIndex;
@@ -26,7 +27,6 @@ use tonic::Status;
 
 use crate::call::User;
 use crate::node::Node;
-use crate::pace::Pace;
 use crate::refusals;
 
 /// A view is replaced after this time even without a new revision, so that it does not keep what a
@@ -58,7 +58,7 @@ struct State {
     index: WatchIndex,
     last_id: WatcherId,
     subscriptions: usize,
-    shares: Shares,
+    quotas: Quotas,
     /// Since when the node refuses to wait for changes, because it gets none.
     stalled_since: Option<Instant>,
 }
@@ -67,7 +67,7 @@ struct Watcher {
     range: KeyRange,
     mailbox: Arc<Mailbox>,
     is_parked: bool,
-    _portion: Portion,
+    _claim: Claim,
 }
 
 #[derive(Default)]
@@ -271,7 +271,7 @@ impl Subscription {
         if free == 0 {
             return Err(Error::TooManyRequests.into());
         }
-        let portion = state.shares.take(who, free, limit).map_err(|held| {
+        let claim = state.quotas.take(who, free, limit).map_err(|held| {
             Status::resource_exhausted(format!(
                 "kvd: {}",
                 Limit::Watchers.overloaded_by(who.user(), held)
@@ -285,7 +285,7 @@ impl Subscription {
             range,
             mailbox: self.mailbox.clone(),
             is_parked: false,
-            _portion: portion,
+            _claim: claim,
         };
         state.watchers.insert(id, watcher);
         self.hub.node.note_watchers(state.watchers.len());
@@ -369,7 +369,7 @@ impl Subscription {
 }
 
 async fn first_change(store: &Store, spans: &[Span], from: u64) -> Option<u64> {
-    let mut pace = Pace::new();
+    let mut time_slice = TimeSlice::begin();
     let mut first = None;
     for span in spans {
         let Ok(visits) = store.visit_events(span, from) else {
@@ -380,7 +380,7 @@ async fn first_change(store: &Store, spans: &[Span], from: u64) -> Option<u64> {
                 first = Some(revision.min(first.unwrap_or(revision)));
                 break;
             }
-            pace.step().await;
+            time_slice.step().await;
         }
     }
     first

@@ -20,7 +20,6 @@ mod dispatch;
 mod hub;
 mod metrics;
 mod node;
-mod pace;
 mod phase;
 mod probes;
 mod refusals;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use futures_util::future::BoxFuture;
-use kvd_account::Account;
+use kvd_account::{Account, Upload};
 use kvd_api::auth::Principal;
 use kvd_api::health::probe::{Trouble, Troubles};
 use kvd_api::limits::CommandLimits;
@@ -46,7 +46,9 @@ pub trait Node: Send + Sync + 'static {
     fn note_refusal(&self, _from: IpAddr, _why: &str) {}
 
     /// The memory for a large write of this length. It is not taken yet.
-    fn share(&self, bytes: usize) -> Box<dyn Share>;
+    fn share(&self, bytes: usize) -> Box<dyn Share> {
+        Box::new(self.account().upload(bytes))
+    }
 
     /// Asks for a view of the node's state.
     fn view(&self, freshness: Freshness, timeout_ms: u32) -> BoxFuture<'_, Result<View, Refusal>>;
@@ -137,6 +139,20 @@ pub trait Share: Send + Sync {
     /// Runs while the client is silent after `received` bytes, and returns when the call must end.
     /// Meanwhile the memory may go to another request, and must then be taken again.
     fn bear_silence(&mut self, received: usize) -> BoxFuture<'_, ()>;
+}
+
+impl Share for Upload {
+    fn try_take(&mut self) -> bool {
+        Upload::try_take(self)
+    }
+
+    fn take(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(Upload::take(self))
+    }
+
+    fn bear_silence(&mut self, received: usize) -> BoxFuture<'_, ()> {
+        Box::pin(Upload::bear_silence(self, received))
+    }
 }
 
 /// The facts about a node that nearly every call needs.

@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use tonic::{Code, Status};
 
 use crate::call::{Call, User};
-use crate::caller::{Caller, Peer};
+use crate::caller::{Caller, Peer, no_room};
 use crate::phase::Phase;
 use crate::repetition::{Repetition, asks_for_login, passing};
 use crate::service::{auth, watch};
@@ -129,6 +129,7 @@ impl Routes {
     /// Refuses a call for which the node has no memory.
     pub(crate) fn without_memory(&self, request: &Request<RequestBody>) -> Response<Body> {
         let (encoding, method) = method_of(request.uri().path(), request.headers());
+        self.holder().account().note_turned_away();
         let status = match method {
             Some(Method::Watch | Method::Authenticate) => passing(Error::TooManyRequests.into()),
             _ => Error::TooManyRequests.into(),
@@ -185,7 +186,7 @@ impl Routes {
             self.shared.node.note_refusal(self.peer.from, why);
         }
         let is_in_stream = method == Method::Watch && asks_for_login(&status);
-        let place = match self.peer.admit_unproven() {
+        let slot = match self.peer.admit_unproven() {
             Ok(place) => place,
             Err(busy) => {
                 return wire::refusal(encoding, if is_in_stream { &busy } else { &status });
@@ -199,7 +200,7 @@ impl Routes {
         let requests = Incoming::new(body, encoding, self.before_login.clone());
         let (mut sink, response) = wire::stream(encoding, self.before_login.clone(), Kind::Request);
         response.filled_by(async move {
-            let _place = place;
+            let _slot = slot;
             let refusing = watch::refuse_all(encoding, requests, &mut sink, &status);
             let ended = shared.until(Phase::Closing, refusing).await;
             sink.end(ended).await;
@@ -252,7 +253,8 @@ impl Routes {
             let kind = call.charge.lock().kind();
             let (mut sink, response) = wire::stream(encoding, self.bounds.clone(), kind);
             return response.filled_by(async move {
-                let holder = sink.holder.clone();
+let holder = sink.holder.clone();
+let is_endless = last_phase(method) == Phase::Closing;
                 let ended = {
                     let streamed = pin!(dispatch::stream(method, &call, incoming, &mut sink));
                     let guarded = call.guard(wire::unless_ended(&holder, streamed));
@@ -260,6 +262,7 @@ impl Routes {
                         biased;
                         ended = call.shared.until(last_phase(method), guarded) => ended,
                         status = call.denial_of_token() => Err(status),
+                        why = call.holder.dismissed(), if is_endless => Err(no_room(&why.to_string())),
                     }
                 };
                 // Only a watch with `hasleader` ends with the error `no leader`.

@@ -156,13 +156,14 @@ impl Server {
         let mut is_drained = self.shared.is_drained.subscribe();
         let drained = async {
             while is_drained.changed().await.is_ok() {
-                // A stream would keep this connection, so its client would take a second place.
+                // A stream would keep this connection, so its client would take a second slot.
                 if *is_drained.borrow() && holder.held(Kind::Watcher) == 0 {
                     break;
                 }
             }
         };
         tokio::select! {
+            _ = holder.dismissed() => return,
             () = drained => {}
             () = self.shared.reached(Phase::Leaving) => {}
         }

@@ -144,9 +144,9 @@ fn late() -> Status {
     Status::deadline_exceeded("kvd: the request did not arrive in time")
 }
 
-/// Waits for a place, but not for longer than its holders may stall.
-pub(crate) async fn take_place(places: &Arc<Semaphore>) -> Result<OwnedSemaphorePermit, Status> {
-    let place = tokio::time::timeout(STALL_MAX, places.clone().acquire_owned()).await;
-    let place = place.ok().and_then(Result::ok);
-    place.ok_or_else(|| Error::TooManyRequests.into())
+/// Waits for a slot, but not for longer than its holders may stall.
+pub(crate) async fn take_slot(slots: &Arc<Semaphore>) -> Result<OwnedSemaphorePermit, Status> {
+    let slot = tokio::time::timeout(STALL_MAX, slots.clone().acquire_owned()).await;
+    let slot = slot.ok().and_then(Result::ok);
+    slot.ok_or_else(|| Error::TooManyRequests.into())
 }

@@ -337,7 +337,7 @@ pub static KEYS: [Key; 51] = [
         "limits",
         "etcd_clients",
         Kind::Count,
-        "8192",
+        "32768",
         "connections to the listener of the etcd API",
     ),
     key(

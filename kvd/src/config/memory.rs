@@ -18,10 +18,13 @@ pub(crate) struct FoundBudget {
 }
 
 impl FoundBudget {
-    /// The file that tells the size of the socket buffers, if those count against this budget.
+    /// The file that tells the size of the socket buffers. Those of other processes count only if
+    /// the group sets the budget.
     pub(crate) fn statistics_file(&self) -> Option<PathBuf> {
-        let file = cgroup::statistics_file(|path| std::fs::read_to_string(path).ok());
-        file.filter(|_| self.source == BudgetSource::ControlGroup)
+        let file = cgroup::statistics_file(|path| std::fs::read_to_string(path).ok())?;
+        let processes = std::fs::read_to_string(file.with_file_name("cgroup.procs"));
+        let is_alone = processes.is_ok_and(|ids| ids.lines().count() == 1);
+        (is_alone || self.source == BudgetSource::ControlGroup).then_some(file)
     }
 
     /// The smallest of `limits.memory_bytes`, the limit of the control group, and the memory of the

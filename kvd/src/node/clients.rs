@@ -7,13 +7,14 @@ pub(super) mod embedded;
 mod in_flight;
 mod stream;
 pub(super) mod unix_socket;
+mod upload;
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use kvd_account::{Charge, Door, Holder};
+use kvd_account::{Charge, Holder, Listener};
 use kvd_api::audit::Trail;
 use kvd_api::auth::Principal;
 use kvd_api::protocol::{Refusal, RequestFrame, Response, ResponseFrame};
@@ -148,7 +149,7 @@ impl Clients {
         R: AsyncRead + Unpin + Send + 'static,
         W: AsyncWrite + Unpin + Send + 'static,
     {
-        let holder = inbox.account.connect(client.door);
+        let holder = inbox.account.connect(client.listener);
         let (id, principal) = (self.ids.next(), Arc::new(client.principal));
         let (mut outlet, answers) = Outlet::new(holder.clone(), 1);
         outlet.audited = Some(Audited::new(client.trail, principal.clone()));
@@ -158,14 +159,15 @@ impl Clients {
         let in_flight = Arc::new(InFlight::new(holder));
         self.writers
             .spawn(write_answers(client.sender, answers, in_flight.clone()));
-        let (receiver, place) = (client.receiver, client.place);
+        let (receiver, slot) = (client.receiver, client.slot);
         tokio::spawn(async move {
             tokio::select! {
                 biased;
                 () = in_flight.holder.ended() => {}
+                why = in_flight.holder.dismissed() => in_flight.refuse_watchers(&why, &outlet),
                 () = read_requests(id, principal, receiver, &outlet, &inbox, &in_flight) => {}
             }
-            drop(place);
+            drop(slot);
             // The inbox is closed only when the node stops, and then clients no longer matter.
             let _ = inbox.send(Input::ClientGone(id)).await;
         });
@@ -224,12 +226,11 @@ impl Clients {
 
 /// A stream of requests, with the principal at its other end.
 pub(crate) struct NewClient<R, W> {
-    pub(super) door: Door,
+    pub(super) listener: Listener,
     pub(super) principal: Principal,
     pub(super) trail: Arc<dyn Trail>,
     pub(super) receiver: FrameReceiver<R>,
     pub(super) sender: FrameSender<W>,
-    /// Its share of a bounded number of connections, if there is a bound. Released when the client
-    /// stops sending requests.
-    pub(super) place: Option<OwnedSemaphorePermit>,
+    /// Released when the client stops sending requests.
+    pub(super) slot: Option<OwnedSemaphorePermit>,
 }

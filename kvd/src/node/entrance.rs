@@ -46,10 +46,9 @@ impl Entrance {
 
     /// Never returns after the last connection.
     pub(super) async fn accept(&mut self) -> (TcpStream, SocketAddr, Presence) {
-        // A displaced connection frees its memory only when its task runs, so new ones must not come
-        // faster than that.
+        // Backpressure: gRPC clients dial again at once, and each new connection dismisses another.
         if self.account.room(Kind::Connection) == 0 {
-            tokio::task::yield_now().await;
+            tokio::time::sleep(Duration::from_millis(1)).await;
         }
         if let Some((listener, presence)) = &mut self.open {
             tokio::select! {

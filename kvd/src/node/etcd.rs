@@ -5,7 +5,6 @@
 
 mod backend;
 mod foreign;
-mod places;
 mod reception;
 mod thread;
 mod url;
@@ -13,6 +12,7 @@ mod url;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use kvd_api::cause::Limit;
 use kvd_etcd::{Phase, Server};
 use raft_net::Foreign;
 use tokio::sync::watch;
@@ -104,14 +104,14 @@ impl Port {
             server: server.clone(),
             config: config.clone(),
         };
-        let reception = Arc::new(Reception::new(
-            server.clone(),
+        let reception = Arc::new(Reception {
+            server: server.clone(),
             gate,
             audit,
-            config.clone(),
-            account,
-            service.connections_max,
-        ));
+            config: config.clone(),
+            slots: account.slots(Limit::EtcdConnections, service.connections_max),
+            problems: Default::default(),
+        });
         tokio::spawn(files.follow());
         // One task, so that a panic of the server closes the port.
         tokio::spawn(async move {

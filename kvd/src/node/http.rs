@@ -48,7 +48,7 @@ use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response as HttpResponse};
 use axum::routing::{delete, get, post};
 use axum::{Json, Router};
-use kvd_account::Holder;
+use kvd_account::{Holder, Slots, TimeSlice};
 use kvd_api::audit::Trail;
 use kvd_api::auth::{Operation, Principal};
 use kvd_api::cause::Phrase;
@@ -64,8 +64,8 @@ use tokio::time::{Instant, sleep};
 
 use self::caller::{Caller, admit, shield};
 use self::conditions::{etag, instead_of_value, number, unknown};
-use self::connections::Bounded;
-pub(super) use self::connections::{UsualPlaces, WatcherPlaces, share_descriptors};
+pub(super) use self::connections::divide_descriptors;
+use self::connections::{Bounded, Queue};
 pub(super) use self::live::LiveCache;
 use self::secure::Secured;
 use self::target::Target;
@@ -108,7 +108,6 @@ pub(super) struct Site {
     pub(super) etcd: Option<kvd_etcd::Server>,
     pub(super) recent: Arc<Recent>,
     pub(super) live: LiveCache,
-    pub(super) pace: super::pace::Pace,
     /// Held while a long page of a list becomes JSON.
     pub(super) long_page: Arc<tokio::sync::Mutex<()>>,
     pub(super) cluster: ClusterConfig,
@@ -116,8 +115,8 @@ pub(super) struct Site {
     pub(super) node: String,
     /// Knows the certificates.
     pub(super) endpoint: Arc<raft_net::Endpoint>,
-    pub(super) watchers: WatcherPlaces,
-    pub(super) connections: UsualPlaces,
+    pub(super) watchers: Arc<Slots>,
+    pub(super) connections: Arc<Slots>,
     pub(super) farewell: Farewell,
     /// `limits.request_bytes`.
     pub(super) request_bytes: u64,
@@ -153,7 +152,7 @@ pub(super) async fn serve(
     let farewell = site.farewell.clone();
     let stopping = async move { farewell.reached(Phase::Closing).await };
     let site = Arc::new(site);
-    // The connection of a watch keeps its place among the watchers until it is closed.
+    // The connection of a watch keeps its slot among the watchers until it is closed.
     let closing = axum::middleware::map_response(|response| async { close(response) });
     let watch = get(watch::watch).layer(closing);
     let router = Router::new()
@@ -193,27 +192,17 @@ pub(super) async fn serve(
         .layer(axum::middleware::from_fn_with_state(site.clone(), admit))
         .layer(axum::middleware::map_response(shield))
         .with_state(site.clone());
+    let queue = Queue::new(&entrance.account, site.connections.clone());
     if address.ip().is_loopback() {
-        let listener = Bounded::new(entrance, site.connections.clone());
         let router = router.into_make_service_with_connect_info::<Caller>();
-        tokio::spawn(async {
-            report(
-                axum::serve(listener, router)
-                    .with_graceful_shutdown(stopping)
-                    .await,
-            )
-        });
+        let server = axum::serve(Bounded { entrance, queue }, router);
+        tokio::spawn(report(server.with_graceful_shutdown(stopping)));
     } else {
-        let listener = Secured::new(entrance, &site);
+        let listener = Secured::new(entrance, queue, &site);
         let router = probe::in_front_of(router, site);
         let router = router.into_make_service_with_connect_info::<Caller>();
-        tokio::spawn(async {
-            report(
-                axum::serve(listener, router)
-                    .with_graceful_shutdown(stopping)
-                    .await,
-            )
-        });
+        let server = axum::serve(listener, router);
+        tokio::spawn(report(server.with_graceful_shutdown(stopping)));
     }
     Ok(address)
 }
@@ -223,8 +212,8 @@ fn not_opened(listen: SocketAddr, error: &io::Error) -> Failure {
     Failure::start(&format!("{} {listen}", Phrase::HttpListener.text()), error)
 }
 
-fn report(ended: io::Result<()>) {
-    if let Err(error) = ended {
+async fn report(server: impl IntoFuture<Output = io::Result<()>>) {
+    if let Err(error) = server.await {
         tracing::error!(%error, "the HTTP endpoint closed");
     }
 }
@@ -390,7 +379,7 @@ impl Endpoint {
         let bytes = answer_bytes(&response);
         if bytes > SHORT_BYTES {
             let _waiting = self.holder.build(bytes * JSON_GROWTH);
-            self.site.pace.wait_for_turn().await;
+            TimeSlice::wait().await;
         }
         response
     }

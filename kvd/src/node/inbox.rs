@@ -10,9 +10,7 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
 
-use super::intake::Intake;
 use super::outlet::Outlet;
-use super::pace::Pace;
 use kvd_core::driver::Input;
 
 /// Takes the answer to [`Input::View`].
@@ -56,28 +54,16 @@ pub(super) struct Stopped;
 #[derive(Clone, Debug)]
 pub(super) struct Inbox {
     sender: mpsc::Sender<Queued>,
-    /// Bounds the bytes of the requests on their way through the queue.
-    pub(super) intake: Intake,
     /// Counts the memory of all clients.
     pub(super) account: Arc<Account>,
-    /// For bursts of watchers.
-    pub(super) pace: Arc<Pace>,
 }
 
 impl Inbox {
     /// A queue with room for this many events.
     pub(super) fn new(room: usize) -> (Inbox, mpsc::Receiver<Queued>) {
         let (sender, receiver) = mpsc::channel(room);
-        let intake = Intake::default();
-        (
-            Inbox {
-                sender,
-                intake,
-                account: Arc::default(),
-                pace: Arc::default(),
-            },
-            receiver,
-        )
+        let account = Arc::default();
+        (Inbox { sender, account }, receiver)
     }
 
     /// Waits until there is room.

@@ -10,7 +10,6 @@ pub(crate) mod other_cluster;
 pub(crate) mod overview;
 mod probes;
 mod questions;
-mod refusals;
 pub(crate) mod survey;
 
 use std::collections::BTreeSet;
@@ -31,9 +30,9 @@ use self::newcomers::Newcomers;
 use self::other_cluster::OtherCluster;
 use self::probes::Probes;
 use self::questions::Questions;
-use self::refusals::RefusalsFile;
 use self::survey::{Sources, Survey};
 use super::disk::log_thread::FromLog;
+use super::hint_file::HintFile;
 use super::observe::recent::Recent;
 use super::observe::recorder::Recorder;
 use super::shared::Shared;
@@ -44,6 +43,7 @@ use kvd_core::driver::{Input, Note};
 use kvd_core::peers::admission::{Admission, AdmissionOptions};
 use kvd_core::peers::lineage::Incarnation;
 use kvd_core::peers::wire::peer::PeerMessage;
+use kvd_core::storage::data_dir::REFUSALS;
 use kvd_core::storage::identity::NodeIdentity;
 
 /// The part of the event loop that deals with peers, apart from consensus.
@@ -75,7 +75,7 @@ impl Links {
             founders: identity.founders(),
             lineage: identity.lineage().clone(),
         });
-        let (refusals, mut refused) = RefusalsFile::open(fs);
+        let (refusals, mut refused) = HintFile::open(fs, REFUSALS);
         refused.retain(|member, _| peers.iter().any(|peer| peer.id == *member));
         admission.recall_refused(refused);
         let addresses = Addresses::open(config, fs, &identity);

@@ -7,17 +7,21 @@ use std::io;
 use std::sync::Arc;
 
 use kvd_account::{Account, Kind};
+use kvd_api::cause::Phrase;
 use kvd_core::driver::{Driver, Note, Usage};
 use kvd_core::overload::{Action, Measurement, Policy, ROUND_TICKS};
+use kvd_core::storage::data_dir::BUDGETS;
 use kvd_core::storage::snapshots::SnapshotDir;
 use kvd_core::tick::TICK_MS;
+use raft_core::NodeId;
 use tokio::net::TcpListener;
 
 pub use self::meter::Allocator;
 use self::meter::Meter;
 use super::backup::streams::BackupStreams;
+use super::boot::Booted;
+use super::hint_file::HintFile;
 use super::inbox::Inbox;
-use super::intake::Intake;
 use crate::config::{Budget, FoundBudget, mebibytes};
 use crate::exit::Failure;
 use crate::node::data_fs::DataFs;
@@ -37,13 +41,18 @@ pub(super) struct Memory {
     setting: Option<u64>,
     found: FoundBudget,
     used_bytes: u64,
+    /// The charges at the moment of that measurement.
+    client_bytes: u64,
+    /// How many clients were turned away, and the tick until which `health` reports that.
+    turned_away: (u64, u64),
     /// Whether the memory was exhausted since the last warning, and the holders ended before it.
     was_exhausted: bool,
     ended_count: u64,
+    /// So that an absent member counts after all others have restarted.
+    other_budgets: HintFile<u64>,
     meter: Meter,
     policy: Policy,
     account: Arc<Account>,
-    intake: Intake,
     snapshots: SnapshotDir<DataFs>,
 }
 
@@ -52,20 +61,26 @@ impl Memory {
         setting: Option<u64>,
         found: FoundBudget,
         inbox: &Inbox,
-        snapshots: SnapshotDir<DataFs>,
-        driver: &mut Driver,
+        booted: &mut Booted,
     ) -> Memory {
+        let driver = &mut booted.driver;
+        let (other_budgets, last) = HintFile::open(&booted.fs, BUDGETS);
+        for (id, bytes) in last {
+            driver.step(Note::LastBudget(NodeId(id), bytes).into());
+        }
         let mut memory = Memory {
             setting,
             found,
             used_bytes: driver.store().budgeted_bytes(),
+            client_bytes: 0,
+            turned_away: (0, 0),
             was_exhausted: false,
             ended_count: 0,
             meter: Meter::default(),
             policy: Policy::default(),
             account: inbox.account.clone(),
-            intake: inbox.intake.clone(),
-            snapshots,
+            snapshots: booted.snapshots.clone(),
+            other_budgets,
         };
         memory.follow(found);
         memory.pass_on(driver);
@@ -109,30 +124,43 @@ impl Memory {
             self.follow(FoundBudget::find(self.setting));
             self.warn(driver);
         }
+        if ticks.is_multiple_of(ROUND_TICKS) {
+            self.other_budgets.note(&driver.other_budgets());
+        }
         let budget = self.found.budget;
         if ticks.is_multiple_of(ROUND_TICKS) || !self.is_plenty() {
             self.used_bytes = self.meter.used_bytes(budget, driver, &self.account);
+            self.client_bytes = self.account.charged() as u64;
             self.relieve(driver, backups);
             self.was_exhausted |= self.policy.holds_writers();
             self.pass_on(driver);
         }
     }
 
-    /// Gives the policy a measurement, and carries out its actions.
-    fn relieve(&mut self, driver: &mut Driver, backups: &mut BackupStreams) {
+    fn measurement(&self, driver: &Driver) -> Measurement {
         let account = &self.account;
-        let measurement = Measurement {
+        Measurement {
             ticks: driver.ticks(),
             used_bytes: self.used_bytes,
             state_bytes: driver.store().budgeted_bytes(),
-            client_bytes: account.charged() as u64,
+            history_bytes: driver.store().history_bytes(),
+            client_bytes: self.client_bytes,
+            connection_bytes: (account.held(Kind::Connection) + account.held(Kind::Watcher)) as u64,
+            answer_bytes: account.held(Kind::Answer) as u64,
+            building_bytes: account.building_bytes() as u64,
             turnover: driver.turnover(),
             has_views: has_views(driver, account),
             has_waiting_answers: account.needs_room()
                 || account.room(Kind::Answer) == 0 && driver.needs_room(),
-            is_saving: driver.is_writing_snapshot() || backups.is_running(),
+            is_saving: driver.is_writing_snapshot(),
             is_vacant: driver.is_vacant(),
-        };
+        }
+    }
+
+    /// Gives the policy a measurement, and carries out its actions.
+    fn relieve(&mut self, driver: &mut Driver, backups: &mut BackupStreams) {
+        let (account, mut measurement) = (&self.account, self.measurement(driver));
+        measurement.is_saving |= backups.is_running();
         for action in self.policy.step(self.found.budget, &measurement) {
             match action {
                 Action::EndSlowReaders => account.end_slow_readers(),
@@ -141,6 +169,9 @@ impl Memory {
                     driver.step(Note::EndViews(before).into());
                     backups.end_before(before);
                 }
+                Action::EndReaders(bytes) => account.end_readers(bytes as usize),
+                Action::ShortenHistory(bytes) => driver.step(Note::ShortenHistory(bytes).into()),
+                Action::DismissConnections(bytes) => account.dismiss_connections(bytes as usize),
                 Action::EndLargest(bytes) => account.end_largest(bytes as usize),
                 Action::Repack => driver.step(Note::Repack.into()),
             }
@@ -149,7 +180,7 @@ impl Memory {
 
     /// Tells the driver what its next answers may take. They grow when they are encoded, so one turn
     /// gets only a part.
-    pub(super) fn share_room(&self, driver: &mut Driver) {
+    pub(super) fn grant_room(&self, driver: &mut Driver) {
         let room = self
             .account
             .room(Kind::Answer)
@@ -162,6 +193,21 @@ impl Memory {
     pub(super) fn check(&self, driver: &Driver) -> Result<(), Failure> {
         let fits = self.found.hard.check(driver.store().needed_data_bytes());
         fits.map_err(Failure::from)
+    }
+
+    /// The warning of a node that has turned clients away in the last ten seconds.
+    pub(super) fn warning(&mut self, ticks: u64) -> Option<String> {
+        let count = self.account.turned_away_count();
+        if count > self.turned_away.0 {
+            self.turned_away = (count, ticks + 10_000 / TICK_MS);
+        }
+        let (used, budget) = (mebibytes(self.used_bytes), self.found.budget);
+        let words = Phrase::TurnsClientsAway.text();
+        (ticks < self.turned_away.1).then(|| {
+            format!(
+                "{words}, for memory (it uses {used} of {budget}) or at a limit for connections"
+            )
+        })
     }
 
     fn follow(&mut self, found: FoundBudget) {
@@ -188,14 +234,14 @@ impl Memory {
 
     fn pass_on(&self, driver: &mut Driver) {
         let budget = self.found.budget;
-        self.account
-            .tick(self.client_limit(driver) as usize, driver.ticks() * TICK_MS);
-        self.intake.set_limit(budget.intake_bytes());
+        let limit = self.measurement(driver).client_limit(budget);
+        self.account.set_budget(budget.0 as usize);
+        self.account.tick(limit as usize, driver.ticks() * TICK_MS);
         self.snapshots
             .limit_memory(self.found.hard, driver.store().budgeted_bytes());
         let usage = Usage {
             source: self.found.source,
-            client_bytes: self.account.charged() as u64,
+            client_bytes: self.client_bytes,
             used_bytes: self.used_bytes,
             has_views: has_views(driver, &self.account),
         };
@@ -205,22 +251,6 @@ impl Memory {
             is_exhausted: self.policy.holds_writers(),
         };
         driver.step(note.into());
-    }
-
-    /// Clients may count on the part of the history that a full store would not have. The leader drops
-    /// it if they need it.
-    fn client_limit(&self, driver: &Driver) -> u64 {
-        let (budget, store) = (self.found.budget, driver.store());
-        let least_history = budget.share().history_bytes(budget.share().data_bytes());
-        let spare = if self.policy.holds_writers() {
-            0
-        } else {
-            store.history_bytes().saturating_sub(least_history)
-        };
-        let other_bytes = self
-            .used_bytes
-            .saturating_sub(self.account.charged() as u64 + spare);
-        budget.client_bytes(store.needed_data_bytes(), other_bytes)
     }
 }
 

@@ -13,7 +13,7 @@ use kvd_api::auth::{Principal, Role};
 use kvd_api::cause::Phrase;
 use kvd_api::feature::Feature;
 use kvd_api::protocol::{Refusal, Request, RequestFrame, Response};
-use kvd_api::share::{Portion, Shares};
+use kvd_api::quota::{Claim, Quotas};
 use kvd_core::driver::ClientId;
 use kvd_core::peers::wire::tunnel::TunnelStep;
 use raft_core::NodeId;
@@ -36,14 +36,14 @@ pub(super) struct Tunnels {
     inlets: HashMap<(u64, u64), Inlet>,
     /// A client stays here when its tunnel ends: this node must not run what was meant for another.
     entered: HashMap<ClientId, Entered>,
-    shares: Shares,
+    quotas: Quotas,
 }
 
 /// A tunnel that begins at this node.
 struct Entered {
     requests: mpsc::UnboundedSender<RequestFrame>,
     is_admin: bool,
-    _portion: Portion,
+    _claim: Claim,
 }
 
 impl Tunnels {
@@ -53,7 +53,7 @@ impl Tunnels {
             inbox,
             inlets: HashMap::new(),
             entered: HashMap::new(),
-            shares: Shares::default(),
+            quotas: Quotas::default(),
         }
     }
 
@@ -75,8 +75,8 @@ impl Tunnels {
             return Some(frame);
         };
         let allowed = shared.driver.authorize(principal, &frame.body);
-        let portion = match allowed.and_then(|()| self.take_place(shared, principal, member)) {
-            Ok(portion) => portion,
+        let claim = match allowed.and_then(|()| self.take_slot(shared, principal, member)) {
+            Ok(claim) => claim,
             Err(refusal) => {
                 clients
                     .reply(client, frame.id)
@@ -90,7 +90,7 @@ impl Tunnels {
             let entered = Entered {
                 requests,
                 is_admin: principal.role == Role::Admin,
-                _portion: portion,
+                _claim: claim,
             };
             self.entered.insert(client, entered);
             tokio::spawn(entry::serve(
@@ -104,12 +104,12 @@ impl Tunnels {
         None
     }
 
-    fn take_place(
+    fn take_slot(
         &mut self,
         shared: &Shared,
         principal: &Principal,
         member: u64,
-    ) -> Result<Portion, Refusal> {
+    ) -> Result<Claim, Refusal> {
         let is_admin = principal.role == Role::Admin;
         let free = TUNNELS_MAX
             - self
@@ -117,7 +117,7 @@ impl Tunnels {
                 .values()
                 .filter(|it| it.is_admin == is_admin)
                 .count();
-        // Administrators have a share too: one of them may have to revoke another.
+        // Administrators have a quota too: one of them may have to revoke another.
         let user = Principal::new(Role::Client, principal.user());
         let why = if shared.queued_bytes(NodeId(member)).is_none() {
             "no link to it"
@@ -126,9 +126,9 @@ impl Tunnels {
         } else if !shared.driver.peer_knows(NodeId(member), Feature::TUNNELS) {
             Phrase::NoTunnels.text()
         } else if free > 0
-            && let Ok(portion) = self.shares.take(user.borrowed(), free, TUNNELS_MAX)
+            && let Ok(claim) = self.quotas.take(user.borrowed(), free, TUNNELS_MAX)
         {
-            return Ok(portion);
+            return Ok(claim);
         } else {
             Phrase::TooManyTunnels.text()
         };
@@ -173,12 +173,12 @@ impl Tunnels {
         let gate = self.gate.clone();
         let (receiver, sender) = pipe.accept(async move { drop(gate.end_of(&visitor).await) });
         let client = NewClient {
-            door: kvd_account::Door::Quic,
+            listener: kvd_account::Listener::Quic,
             principal,
             trail,
             receiver,
             sender,
-            place: None,
+            slot: None,
         };
         clients.serve(client, self.inbox.clone());
     }

@@ -15,7 +15,7 @@ use kvd_core::peers::newcomer::Draft;
 use kvd_core::peers::wire::inquiry::{Membership, Plan};
 use kvd_core::storage::content::Content;
 use kvd_core::storage::data_dir::{
-    ADDRESSES, IDENTITY, LOCK, LOG, REFUSALS, REVOKED, SNAPSHOTS, UNFINISHED,
+    ADDRESSES, BUDGETS, IDENTITY, LOCK, LOG, REFUSALS, REVOKED, SNAPSHOTS, UNFINISHED,
 };
 use kvd_core::storage::identity::{self, IdentityError, NewIdentity};
 use kvd_core::storage::revoked::Revoked;
@@ -147,7 +147,7 @@ impl EmptyDir {
 
     fn replace_draft(&mut self, recipe: Recipe) -> Result<(), Interrupted> {
         // The old one goes first, because the disk may have no room for two.
-        let mut old = PARTS.into_iter().chain([ADDRESSES, REFUSALS]);
+        let mut old = PARTS.into_iter().chain([ADDRESSES, BUDGETS, REFUSALS]);
         self.change(|dir| old.try_for_each(|name| dir.remove(name)))?;
         self.content = Content::Empty;
         self.stage(recipe)?;

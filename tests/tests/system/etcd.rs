@@ -14,4 +14,4 @@ mod probes;
 mod script;
 mod setups;
 mod suites;
-mod tools;
+pub(crate) mod tools;

@@ -9,6 +9,7 @@ mod storm;
 mod worker;
 
 mod capacity;
+mod connections;
 mod deletes;
 mod readers;
 mod sessions;

@@ -154,9 +154,9 @@ impl Survey {
         full.cloned().collect()
     }
 
-    /// The notes of members that meet a second cluster.
-    pub(super) fn other_clusters(&self) -> Vec<Concern> {
-        let is_meant = |note: &&Concern| Phrase::OtherCluster.matches(&note.text);
+    /// The notes with this cause.
+    pub(super) fn notes_of(&self, cause: Phrase) -> Vec<Concern> {
+        let is_meant = |note: &&Concern| cause.matches(&note.text);
         self.notes.iter().filter(is_meant).cloned().collect()
     }
 

@@ -88,6 +88,8 @@ pub(crate) enum EngineRequest {
 /// The settings of the engine.
 #[derive(Clone, Debug)]
 pub(crate) struct EngineOptions {
+    /// The usual time for a call.
+    pub(super) timeout: Duration,
     pub(crate) retry_overloaded: bool,
     pub(crate) prefer_leader: bool,
     pub(crate) session_name: u128,
@@ -541,7 +543,9 @@ impl Engine {
         }
         if self.attempts.is_over() && now >= self.not_before {
             self.attempts.begin(self.addresses.targets(), now);
-            self.attempts.favour_first(self.head_start());
+            // The other nodes need their turn before a call times out.
+            let head_start = self.head_start().min(self.options.timeout / 2);
+            self.attempts.favour_first(head_start);
             // Delays the next round, in case all targets fail.
             self.back_off();
         }

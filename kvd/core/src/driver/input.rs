@@ -169,7 +169,7 @@ pub enum Note {
     /// The cluster has a second history. This node takes no part until its next start, for this
     /// reason.
     SecondHistory(String),
-    /// Warnings about certificates that end soon, for `health`.
+    /// Warnings about certificates and listeners, for `health`.
     CertificateWarnings(Vec<String>),
     /// Why the last scheduled backup of this node failed, if it did, for `status` and `health`.
     BackupFailure(Option<String>),
@@ -202,6 +202,10 @@ pub enum Note {
     EndViews(u64),
     /// The memory is fragmented: all records are to be moved, a few at each tick.
     Repack,
+    /// Clients need the memory of past revisions beyond this many bytes.
+    ShortenHistory(u64),
+    /// The budget that a member had before this node started.
+    LastBudget(NodeId, u64),
     /// The state is too large for this node, which is about to stop. It applies nothing more.
     Outgrown,
     /// The number of watchers that other parts of the node serve. They count against the limit.

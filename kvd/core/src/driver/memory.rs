@@ -79,6 +79,14 @@ fn data_bytes(store: &Store) -> u64 {
 }
 
 impl Memory {
+    pub(super) fn recall(&mut self, member: NodeId, budget_bytes: u64) {
+        self.reports.entry(member).or_insert(MemoryReport {
+            budget_bytes,
+            is_exhausted: false,
+            applied: 0,
+        });
+    }
+
     /// Stores the report of a member. Returns whether it has changed.
     pub(super) fn note(&mut self, member: NodeId, report: MemoryReport) -> bool {
         self.reports.insert(member, report) != Some(report)
@@ -182,11 +190,19 @@ impl Budgets<'_> {
         if store.history_bytes() <= room / 8 * 7 {
             return None;
         }
-        // Watchers may still be reading the newest revision, so it stays until a write follows.
-        let revision = store
-            .first_revision_within(room / 8 * 5)
-            .min(store.revision());
-        (revision > store.oldest_change()).then_some(HistoryChange::Compact { revision })
+        compaction_to(room / 8 * 5, store)
+    }
+}
+
+/// Watchers may still be reading the newest revision, so it stays until a write follows.
+fn compaction_to(bytes: u64, store: &Store) -> Option<HistoryChange> {
+    let revision = store.first_revision_within(bytes).min(store.revision());
+    (revision > store.oldest_change()).then_some(HistoryChange::Compact { revision })
+}
+
+pub(super) fn shorten_history(bytes: u64, writes: &mut Writes, replica: &mut Replica) {
+    if let Some(change) = compaction_to(bytes, &replica.store).filter(|_| !replica.lacks_state()) {
+        writes.take_own(&Command::History(change), replica);
     }
 }
 
@@ -288,6 +304,13 @@ impl Driver {
         } else {
             store.budgeted_bytes() - store.memory_bytes()
         }
+    }
+
+    /// The last known budgets of the other nodes, by their ids.
+    pub fn other_budgets(&self) -> BTreeMap<u64, u64> {
+        let reports = self.replica.memory.reports.iter();
+        let others = reports.filter(|(id, _)| **id != self.replica.id);
+        others.map(|(id, it)| (id.0, it.budget_bytes)).collect()
     }
 
     /// Whether a snapshot is being written from a view.

@@ -18,7 +18,7 @@ use kvd_api::command::{KeyRange, RangeQuery};
 use kvd_api::history::{Changes, Position, WatchQuery};
 use kvd_api::limits::{self, CommandLimits};
 use kvd_api::protocol::{Refusal, Response};
-use kvd_api::share::{Portion, Shares};
+use kvd_api::quota::{Claim, Quotas};
 use kvd_store::history::{ChangedKeys, WatchIndex};
 use raft_core::{ReadId, ReadState};
 
@@ -61,7 +61,7 @@ struct Waiting {
     /// The history had its position when it arrived.
     has_begun: bool,
     deadline: Uptime,
-    portion: Portion,
+    claim: Claim,
 }
 
 impl Waiting {
@@ -106,7 +106,7 @@ pub(super) struct Watches {
     views: AwaitedViews,
     /// The watchers that other parts of the node serve.
     pub(super) others: usize,
-    shares: Shares,
+    quotas: Quotas,
 }
 
 impl Watches {
@@ -133,7 +133,7 @@ impl Watches {
             query,
             authors,
             deadline: replica.deadline(timeout_ms),
-            portion: Portion::default(),
+            claim: Claim::default(),
         };
         self.wake(replica);
         if let Some(request) = self.due.admit(request.by.client, request, &replica.readers) {
@@ -194,9 +194,8 @@ impl Watches {
             return Err(Limit::Watchers.overloaded(limit as u64));
         }
         let who = request.by.principal.borrowed();
-        let portion = self.shares.take(who, free, limit);
-        request.portion =
-            portion.map_err(|held| Limit::Watchers.overloaded_by(who.user(), held))?;
+        let claim = self.quotas.take(who, free, limit);
+        request.claim = claim.map_err(|held| Limit::Watchers.overloaded_by(who.user(), held))?;
         Ok(())
     }
 
@@ -436,7 +435,7 @@ mod tests {
     fn waiting_watch_is_refused_if_its_principal_lacks_the_right_when_it_is_answered() {
         let (mut watches, mut replica) = (Watches::default(), Replica::among(1));
         let waiting = || Waiting {
-            portion: Portion::default(),
+            claim: Claim::default(),
             by: Requester::client(Operation::BackUp),
             query: WatchQuery::new(KeyRange::All, Position::at(1)),
             authors: Authors::Hidden,

@@ -37,7 +37,7 @@ fn backup_ends_before_a_writer_waits_but_not_while_there_is_room() {
             ..Measurement::default()
         };
         // The backup keeps all that is replaced.
-        while !matches!(policy.step(BUDGET, &now)[..], [Action::EndViews(1..)]) {
+        while !matches!(policy.step(BUDGET, &now)[..], [.., Action::EndViews(1..)]) {
             assert!(!policy.holds_writers(), "{now:?}");
             now.ticks += 1;
             now.turnover += (mib_per_second << 20) * TICK_MS / 1_000;

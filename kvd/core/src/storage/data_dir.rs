@@ -6,6 +6,7 @@
 //!  log/         the write-ahead log
 //!  snapshots/   snapshots, and the quarantine mark of a diverged replica
 //!  addresses    where peers were last reached, if not at their addresses in the member table
+//!  budgets      the last memory budget of each peer
 //!  freshness    when the node last had every acknowledged write
 //!  backups.json which scheduled backups wait for their hook, and why the last one failed
 //!  refusals     why members were refused, for `status`
@@ -24,6 +25,8 @@ pub const LOG: &str = "log";
 pub const SNAPSHOTS: &str = "snapshots";
 /// Learned addresses of peers.
 pub const ADDRESSES: &str = "addresses";
+/// The last memory budgets of peers.
+pub const BUDGETS: &str = "budgets";
 /// When the node last had every acknowledged write.
 pub const FRESHNESS: &str = "freshness";
 /// The record of the scheduled backups.

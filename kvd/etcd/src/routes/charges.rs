@@ -52,7 +52,7 @@ pub(super) fn of_method(method: Method, charge: Charge, holder: &Arc<Holder>) ->
 
 #[cfg(test)]
 mod tests {
-    use kvd_account::{Account, Door};
+    use kvd_account::{Account, Listener};
 
     use super::*;
 
@@ -60,7 +60,7 @@ mod tests {
     fn without_room_a_connection_gets_one_streamed_range_of_a_burst() {
         let account = Arc::new(Account::default());
         account.tick(0, 0);
-        let holder = account.connect(Door::Etcd);
+        let holder = account.connect(Listener::Etcd);
         let admit = |_| of_new_call(&holder, || Some(Method::RangeStream));
         let admitted: Vec<Charge> = (0..15).filter_map(admit).collect();
         let begin = |charge| of_method(Method::RangeStream, charge, &holder);

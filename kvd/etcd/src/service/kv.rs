@@ -12,6 +12,7 @@ mod translate;
 
 use std::sync::Arc;
 
+use kvd_account::TimeSlice;
 use kvd_api::command::{Command, CommandResult, OpResult};
 use kvd_api::etcd::EtcdChange;
 use kvd_api::nested::{self, Action, NestedTxn};
@@ -25,9 +26,9 @@ use tonic::Status;
 
 use self::report::{Outcome, Report};
 use crate::call::Call;
+use crate::refusals;
 use crate::to_the_end::ToTheEnd;
-use crate::wire::{Answer, take_place};
-use crate::{pace, refusals};
+use crate::wire::{Answer, take_slot};
 
 pub(crate) use range::range_stream;
 
@@ -94,7 +95,7 @@ async fn read(call: &Call, txn: NestedTxn, is_local: bool) -> Result<Outcome, St
         unreachable!("it was made from a transaction")
     };
     if is_wide(&txn) {
-        pace::next_slice().await;
+        TimeSlice::wait().await;
     }
     let branches = view.store.choose_branches(&txn);
     let branches = branches.map_err(|undone| refusals::of_result(&undone))?;
@@ -122,11 +123,11 @@ async fn write(call: &Call, txn: NestedTxn, bytes: usize) -> Result<Outcome, Sta
     outcome(result, view)
 }
 
-/// The write keeps its place even if its client leaves.
+/// The write keeps its slot even if its client leaves.
 async fn propose_wide(call: &Call, txn: NestedTxn) -> Result<CommandResult, Status> {
-    let (place, call) = (take_place(&call.shared.wide_writes).await?, call.clone());
+    let (slot, call) = (take_slot(&call.shared.wide_writes).await?, call.clone());
     let running = ToTheEnd::new(async move {
-        let _place = place;
+        let _slot = slot;
         call.propose(&txn.into()).await
     });
     running.await

@@ -203,7 +203,7 @@ impl List for KeysOfLease {
         Box::pin(async move {
             for key in self.view.store.leases().keys(self.id) {
                 out.push(&Bytes::copy_from_slice(key)).await?;
-                out.pace.step().await;
+                out.time_slice.step().await;
             }
             Ok(false)
         })
@@ -225,7 +225,7 @@ impl List for Leases {
                     let id = id.cast_signed();
                     out.push(&LeaseId { id }).await?;
                 }
-                out.pace.step().await;
+                out.time_slice.step().await;
             }
             Ok(false)
         })

@@ -1,6 +1,7 @@
 //! The service `Maintenance`: alarms, status and hashes.
 
 use bytes::Bytes;
+use kvd_account::TimeSlice;
 use kvd_api::etcd::{Alarm, EtcdChange};
 use kvd_api::protocol::{Request, Response};
 use kvd_api::span::Span;
@@ -16,7 +17,6 @@ use tonic::Status;
 
 use super::keys;
 use crate::call::Call;
-use crate::pace::Pace;
 use crate::probes::why_not_ready;
 use crate::wire::Answer;
 use crate::{ETCD_VERSION, refusals};
@@ -177,7 +177,7 @@ async fn hash_at(call: &Call, revision: i64) -> Result<HashKvResponse, Status> {
     let (view, all) = (call.view(true).await?, Span::From(Bytes::new()));
     call.may_read(&view, &all)?;
     let revision = keys::check_kept(&view, revision)?;
-    let (mut crc, mut pace) = (crc32fast::Hasher::new(), Pace::new());
+    let (mut crc, mut time_slice) = (crc32fast::Hasher::new(), TimeSlice::begin());
     for visit in view
         .store
         .visit_items(&all, revision)
@@ -197,7 +197,7 @@ async fn hash_at(call: &Call, revision: i64) -> Result<HashKvResponse, Status> {
             crc.update(item.key);
             crc.update(item.value);
         }
-        pace.step().await;
+        time_slice.step().await;
     }
     let compacted = view.store.etcd().and_then(EtcdTable::compacted);
     Ok(HashKvResponse {

@@ -4,6 +4,7 @@
 //! holder. The recipes of etcd's libraries and `kvctl lock` use the same keys.
 
 use bytes::Bytes;
+use kvd_account::TimeSlice;
 use kvd_api::access::{Access, Keys, Need};
 use kvd_api::command::{CmpOp, CommandResult};
 use kvd_api::nested::{Action, Comparison, Field, NestedTxn};
@@ -17,7 +18,6 @@ use tonic::{Code, Status};
 use super::keys::key_value;
 use super::lease;
 use crate::call::Call;
-use crate::pace::Pace;
 use crate::phase::Phase;
 use crate::refusals::of_lost_revision;
 
@@ -129,7 +129,7 @@ async fn find(
     revision: u64,
     rank: impl Fn(&Item<'_>) -> Option<u64>,
 ) -> Result<Option<KeyValue>, Status> {
-    let (mut pace, mut best) = (Pace::new(), None);
+    let (mut time_slice, mut best) = (TimeSlice::begin(), None);
     for item in view
         .store
         .visit_items(span, revision)
@@ -137,7 +137,7 @@ async fn find(
     {
         let ranked = item.and_then(|item| Some((rank(&item)?, item)));
         best = best.into_iter().chain(ranked).min_by_key(|(rank, _)| *rank);
-        pace.step().await;
+        time_slice.step().await;
     }
     Ok(best.map(|(_, item)| key_value(item)))
 }

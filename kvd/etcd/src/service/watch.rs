@@ -32,6 +32,8 @@ const WATCHER_BYTES: usize = 768;
 /// The id in answers that are about no single watcher.
 const NO_WATCHER: i64 = -1;
 
+const NO_MEMORY: &str = "kvd: the memory budget of this node allows no more watchers";
+
 pub(crate) async fn watch(call: &Call, requests: Incoming, sink: &mut Sink) -> Result<(), Status> {
     let mut stream = Stream {
         call,
@@ -196,10 +198,11 @@ impl Stream<'_> {
             let added = allowed.and_then(|()| {
                 watcher.name = self.name_for(&create, &watcher)?;
                 let bytes = WATCHER_BYTES + 2 * (create.key.len() + create.range_end.len());
-                let charge = self.call.holder.try_charge(Kind::Watcher, bytes);
-                watcher.charge = Some(
-                    charge.ok_or("kvd: the memory budget of this node allows no more watchers")?,
-                );
+                watcher.charge = self.call.holder.try_charge(Kind::Watcher, bytes);
+                if watcher.charge.is_none() {
+                    self.call.holder.account().note_turned_away();
+                    return Err(NO_MEMORY.to_owned());
+                }
                 self.add(watcher)
             });
             return self.send(self.created(added, present)).await;

@@ -1,6 +1,6 @@
 //! A node with a real store, but without a log, peers or logins. It always leads.
 
-use std::future::{pending, ready};
+use std::future::ready;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use kvd_store::view::{Freshness, View};
 use kvd_store::{Applied, Store};
 use tokio::sync::watch;
 
-use crate::{BoxFuture, Connection, LoginFailure, Node, Share, Standing};
+use crate::{BoxFuture, Connection, LoginFailure, Node, Standing};
 
 /// Paused time passes only while all tasks wait. Writes move it too, so that a test that writes
 /// without end still reaches its deadline.
@@ -32,9 +32,6 @@ struct FakeConnection {
     store: watch::Sender<Store>,
     principal: Principal,
 }
-
-/// Memory for which no write has to wait.
-struct Plenty;
 
 impl FakeNode {
     pub(super) fn new() -> FakeNode {
@@ -103,10 +100,6 @@ impl Node for FakeNode {
         }
     }
 
-    fn share(&self, _bytes: usize) -> Box<dyn Share> {
-        Box::new(Plenty)
-    }
-
     fn view(&self, freshness: Freshness, timeout_ms: u32) -> BoxFuture<'_, Result<View, Refusal>> {
         Box::pin(async move {
             let mut changes = self.store.subscribe();
@@ -157,19 +150,5 @@ impl Connection for FakeConnection {
             tokio::time::advance(WRITE_TIME).await;
             self.write(request)
         })
-    }
-}
-
-impl Share for Plenty {
-    fn try_take(&mut self) -> bool {
-        true
-    }
-
-    fn take(&mut self) -> BoxFuture<'_, ()> {
-        Box::pin(ready(()))
-    }
-
-    fn bear_silence(&mut self, _received: usize) -> BoxFuture<'_, ()> {
-        Box::pin(pending())
     }
 }

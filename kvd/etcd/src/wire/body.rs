@@ -2,18 +2,21 @@
 
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue};
 use http_body::{Frame, SizeHint};
-use kvd_account::Charge;
+use kvd_account::{Charge, Holder};
 use serde_json::json;
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 use tonic::Status;
 
 use super::Encoding;
+
+const PART_BYTES: usize = 128 << 10;
 
 /// What a task sends to its body.
 pub(super) enum Piece {
@@ -24,17 +27,21 @@ pub(super) enum Piece {
 #[derive(Default)]
 pub(crate) struct Body {
     data: Option<Bytes>,
-    source: Option<Source>,
+    source: Option<(Source, Task)>,
     trailers: Option<HeaderMap>,
 }
 
-/// A task that makes the rest of a body. It ends when the client leaves.
-struct Source {
-    encoding: Encoding,
-    pieces: mpsc::Receiver<Piece>,
-    task: AbortHandle,
-    _charge: Charge,
+/// The pieces of a body that a task makes.
+pub(crate) struct Source {
+    pub(super) encoding: Encoding,
+    pub(super) pieces: mpsc::Receiver<Piece>,
+    /// That of the stream.
+    pub(super) holder: Arc<Holder>,
+    pub(super) _charge: Charge,
 }
+
+/// It ends when the client leaves.
+struct Task(AbortHandle);
 
 impl Body {
     pub(super) fn of(data: Bytes) -> Body {
@@ -51,21 +58,23 @@ impl Body {
         body
     }
 
-    pub(super) fn of_task(
-        encoding: Encoding,
-        pieces: mpsc::Receiver<Piece>,
-        task: AbortHandle,
-        charge: Charge,
-    ) -> Body {
+    pub(super) fn of_task(source: Source, task: AbortHandle) -> Body {
         Body {
-            source: Some(Source {
-                encoding,
-                pieces,
-                task,
-                _charge: charge,
-            }),
+            source: Some((source, Task(task))),
             ..Body::default()
         }
+    }
+
+    /// A large value leaves in parts, so that its reader shows progress. JSON must stay in one chunk.
+    fn take_data(&mut self) -> Option<Bytes> {
+        let mut data = self.data.take()?;
+        if let Some((source, _)) = &self.source {
+            if source.encoding == Encoding::Protobuf && data.len() > PART_BYTES {
+                self.data = Some(data.split_off(PART_BYTES));
+            }
+            source.holder.note_sent(data.len());
+        }
+        Some(data)
     }
 
     fn end(&mut self, encoding: Encoding, ended: Result<(), Status>) {
@@ -101,7 +110,9 @@ impl http_body::Body for Body {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, io::Error>>> {
-        if let Some(source) = &mut self.source {
+        if self.data.is_none()
+            && let Some((source, _)) = &mut self.source
+        {
             let encoding = source.encoding;
             match ready!(source.pieces.poll_recv(context)) {
                 Some(Piece::Data(data)) => self.data = Some(data),
@@ -109,7 +120,7 @@ impl http_body::Body for Body {
                 None => return Poll::Ready(Some(Err(io::Error::other("the answer is torn")))),
             }
         }
-        let data = self.data.take().map(Frame::data);
+        let data = self.take_data().map(Frame::data);
         let frame = data.or_else(|| self.trailers.take().map(Frame::trailers));
         Poll::Ready(frame.map(Ok))
     }
@@ -126,8 +137,8 @@ impl http_body::Body for Body {
     }
 }
 
-impl Drop for Source {
+impl Drop for Task {
     fn drop(&mut self) {
-        self.task.abort();
+        self.0.abort();
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::{Buf, Bytes, BytesMut};
 use http_body::Frame;
-use kvd_account::Charge;
+use kvd_account::{Charge, TimeSlice};
 use kvd_api::cause::Phrase;
 use kvd_etcd_proto::{Error, json};
 use parking_lot::Mutex;
@@ -15,7 +15,6 @@ use tonic::Status;
 use super::large_write::LargeWrite;
 use super::read_ahead::Source;
 use super::{Bounds, Encoding, STALL_MAX, Wire, late, take_bytes};
-use crate::pace;
 
 /// By how much a message that is read may exceed the largest write, as in etcd.
 const OVERHEAD_BYTES: usize = 512 << 10;
@@ -103,7 +102,7 @@ impl Incoming {
                     charge.grow(2 * bytes.len());
                 }
                 if bytes.len() > SHORT_BYTES {
-                    pace::next_slice().await;
+                    TimeSlice::wait().await;
                 }
                 self.decode(bytes)
             }

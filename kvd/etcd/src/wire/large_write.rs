@@ -18,15 +18,15 @@ pub(super) struct LargeWrite {
     /// The length of the request, and how much of it has arrived.
     pub(super) bytes: usize,
     pub(super) received: usize,
-    share: Box<dyn Share>,
-    /// Takes the place of the share, if the write could not wait.
+    upload: Box<dyn Share>,
+    /// Takes the place of the upload, if the write could not wait.
     unfinished: Option<OwnedSemaphorePermit>,
 }
 
 impl LargeWrite {
     pub(super) fn new(bounds: Arc<Bounds>, bytes: usize, received: usize) -> LargeWrite {
         LargeWrite {
-            share: bounds.node.share(bytes),
+            upload: bounds.node.share(bytes),
             bounds,
             bytes,
             received,
@@ -40,14 +40,14 @@ impl LargeWrite {
         let more = tokio::select! {
             biased;
             more = more => more,
-            () = self.share.bear_silence(self.received) => return Err(late()),
+            () = self.upload.bear_silence(self.received) => return Err(late()),
         };
         self.take_memory().await?;
         Ok(more)
     }
 
     async fn take_memory(&mut self) -> Result<(), Status> {
-        if self.unfinished.is_some() || self.share.try_take() {
+        if self.unfinished.is_some() || self.upload.try_take() {
             return Ok(());
         }
         let (bounds, call_bytes) = (&self.bounds, self.bounds.windows.call_bytes);
@@ -57,7 +57,7 @@ impl LargeWrite {
             return Ok(());
         };
         let _unread = take_bytes(&bounds.all_receiving, unread as usize)?;
-        self.share.take().await;
+        self.upload.take().await;
         Ok(())
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use kvd_account::{Charge, Holder, Kind};
+use kvd_account::{Charge, Holder, Kind, TimeSlice};
 use kvd_etcd_proto::json::Json;
 use kvd_etcd_proto::{Event, KeyValue, LeaseId};
 use prost::Message;
@@ -12,7 +12,6 @@ use tonic::Status;
 
 use super::Sink;
 use super::{Encoding, Field};
-use crate::pace::Pace;
 
 /// The bytes of lists that one answer may hold encoded. Also the size of a slice.
 pub(super) const SLICE_BYTES: usize = 48 << 10;
@@ -122,7 +121,7 @@ impl Element for Bytes {
 pub(crate) struct Lister {
     encoding: Encoding,
     room: Room,
-    pub(crate) pace: Pace,
+    pub(crate) time_slice: TimeSlice,
 }
 
 /// The memory for the encoded lists of one answer.
@@ -183,21 +182,27 @@ impl Lister {
                 used: 0,
                 slice: None,
             },
-            pace: Pace::new(),
+            time_slice: TimeSlice::begin(),
         }
     }
 
     pub(crate) async fn list(&mut self, field: Field, list: impl List) -> Result<Listed, Status> {
         let mut encoded = Vec::new();
         let target = Target::Encode(&mut self.room);
-        let mut out = Out::new(self.encoding, field, &mut encoded, target, &mut self.pace);
+        let mut out = Out::new(
+            self.encoding,
+            field,
+            &mut encoded,
+            target,
+            &mut self.time_slice,
+        );
         let is_cut = list.write(&mut out).await?;
         let Out { count, bytes, .. } = out;
         let content = match out.target {
             Target::Count => Content::Measured(Box::new(list), bytes),
             _ => Content::Encoded(encoded.into()),
         };
-        self.pace.step().await;
+        self.time_slice.step().await;
         Ok(Listed {
             is_cut,
             count,
@@ -217,7 +222,7 @@ pub(crate) struct Out<'a> {
     /// The size in protobuf.
     bytes: usize,
     /// For the steps of the list that yield no element.
-    pub(crate) pace: &'a mut Pace,
+    pub(crate) time_slice: &'a mut TimeSlice,
 }
 
 pub(super) enum Target<'a> {
@@ -233,7 +238,7 @@ impl<'a> Out<'a> {
         field: Field,
         buffer: &'a mut Vec<u8>,
         target: Target<'a>,
-        pace: &'a mut Pace,
+        time_slice: &'a mut TimeSlice,
     ) -> Out<'a> {
         Out {
             encoding,
@@ -242,7 +247,7 @@ impl<'a> Out<'a> {
             target,
             count: 0,
             bytes: 0,
-            pace,
+            time_slice,
         }
     }
 
@@ -266,14 +271,15 @@ impl<'a> Out<'a> {
                 let is_full = self.buffer.len() >= SLICE_BYTES || must_wait;
                 if is_full && !sink.keeps_whole(self.buffer.len()) {
                     sink.send_slice(std::mem::take(self.buffer)).await?;
-                    self.pace.long_step().await;
+                    self.time_slice.long_step().await;
                 }
-                sink.reserve(self.buffer.len().max(SLICE_BYTES) + size)
-                    .await?;
                 let pairs = match self.encoding {
                     Encoding::Protobuf => element.split_protobuf(),
                     Encoding::Json => Vec::new(),
                 };
+                let copied = if pairs.is_empty() { size } else { 0 };
+                sink.reserve(self.buffer.len().max(SLICE_BYTES) + copied)
+                    .await?;
                 if pairs.is_empty() {
                     self.encode(element, size);
                     return Ok(());
@@ -281,9 +287,10 @@ impl<'a> Out<'a> {
                 self.field.announce(size, self.buffer);
                 for (head, value) in pairs {
                     self.buffer.extend_from_slice(&head);
-                    sink.send_shared(std::mem::take(self.buffer), value).await?;
+                    sink.send_slice(std::mem::take(self.buffer)).await?;
+                    sink.send_shared(value).await?;
                 }
-                self.pace.long_step().await;
+                self.time_slice.long_step().await;
             }
         }
         Ok(())

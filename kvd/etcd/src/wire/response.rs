@@ -4,47 +4,43 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::{HeaderValue, Response, StatusCode, header};
-use kvd_account::{Charge, Kind};
+use kvd_account::Kind;
 use serde_json::json;
 use tokio::sync::mpsc;
 use tonic::{Code, Status};
 
-use super::body::Piece;
+use super::body::Source;
 use super::{Answer, Body, Bounds, Encoding, PIECE_BYTES, Sink, unless_ended};
 use crate::repetition::Repetition;
 
 /// The memory of a task that fills a body, with its channel.
 const STREAM_BYTES: usize = 12 << 10;
 
-/// A response whose body a task will fill.
-pub(crate) struct Unfilled {
-    encoding: Encoding,
-    pieces: mpsc::Receiver<Piece>,
-    charge: Charge,
-}
-
-impl Unfilled {
+impl Source {
     pub(crate) fn filled_by(
         self,
         task: impl Future<Output = ()> + Send + 'static,
     ) -> Response<Body> {
-        let task = tokio::spawn(task).abort_handle();
-        let body = Body::of_task(self.encoding, self.pieces, task, self.charge);
-        respond(StatusCode::OK, content_type(self.encoding), body)
+        let (kind, task) = (content_type(self.encoding), tokio::spawn(task));
+        respond(
+            StatusCode::OK,
+            kind,
+            Body::of_task(self, task.abort_handle()),
+        )
     }
 }
 
-pub(crate) fn stream(encoding: Encoding, bounds: Arc<Bounds>, kind: Kind) -> (Sink, Unfilled) {
+pub(crate) fn stream(encoding: Encoding, bounds: Arc<Bounds>, kind: Kind) -> (Sink, Source) {
     let (sender, pieces) = mpsc::channel(1);
-    let charge = bounds.holder.charge(kind, STREAM_BYTES);
-    (
-        Sink::new(sender, bounds),
-        Unfilled {
-            encoding,
-            pieces,
-            charge,
-        },
-    )
+    let _charge = bounds.holder.charge(kind, STREAM_BYTES);
+    let sink = Sink::new(sender, bounds);
+    let source = Source {
+        encoding,
+        pieces,
+        holder: sink.holder.clone(),
+        _charge,
+    };
+    (sink, source)
 }
 
 /// The response with the only answer of a call.

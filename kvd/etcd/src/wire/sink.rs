@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kvd_account::{Charge, Holder, Kind};
+use kvd_account::{Charge, Holder, Kind, TimeSlice};
 use tokio::sync::mpsc;
 use tonic::Status;
 
@@ -14,7 +14,6 @@ use super::answer::grpc_prefix;
 use super::body::Piece;
 use super::list::{SHORT_BYTES, Target};
 use super::{Answer, Bounds, Encoding, Out, PIECE_BYTES};
-use crate::pace::Pace;
 
 /// A message of a JSON stream waits for up to this much memory. Beyond that it stays in one piece
 /// only while there is room.
@@ -139,11 +138,11 @@ impl Sink {
             let bytes = framed.len().saturating_mul(JSON_FACTOR);
             self.reserve(bytes.min(WHOLE_BYTES)).await?;
         }
-        let (mut buffer, mut pace) = (Vec::new(), Pace::new());
+        let (mut buffer, mut time_slice) = (Vec::new(), TimeSlice::begin());
         for (before, field, list) in framed.lists {
             buffer.extend_from_slice(&before);
             let target = Target::Send(self);
-            let mut out = Out::new(framed.encoding, field, &mut buffer, target, &mut pace);
+            let mut out = Out::new(framed.encoding, field, &mut buffer, target, &mut time_slice);
             list.write(&mut out).await?;
         }
         buffer.extend_from_slice(&framed.tail);
@@ -159,32 +158,25 @@ impl Sink {
         self.send_piece(bytes).await
     }
 
-    /// Sends a part of a message, and a value that it shares with the store. The value is charged,
-    /// because it may outlast its key.
-    pub(super) async fn send_shared(
-        &mut self,
-        before: Vec<u8>,
-        value: Bytes,
-    ) -> Result<(), Status> {
-        let reserved = self.reserved.take();
-        self.send_slice(before).await?;
-        self.reserved = reserved;
-        self.send_piece(value).await
+    /// Sends a part of a message that is a value of the store.
+    pub(super) async fn send_shared(&mut self, value: Bytes) -> Result<(), Status> {
+        self.send_charged(self.holder.charge_shared(value)).await
     }
 
     async fn send_piece(&mut self, piece: impl AsRef<[u8]> + Send + 'static) -> Result<(), Status> {
         let bytes = piece.as_ref().len();
         let charge = self.holder.charge(Kind::Answer, PIECE_BYTES + bytes);
+        self.send_charged(charge.attach(piece)).await
+    }
+
+    async fn send_charged(&mut self, piece: Bytes) -> Result<(), Status> {
         self.reserved = None;
-        if bytes > 0 {
-            self.bounds.metrics.sent_bytes.inc_by(bytes as u64);
-            self.pieces
-                .send(Piece::Data(charge.attach(piece)))
-                .await
-                .map_err(|_| gone())?;
-            self.holder.note_sent(bytes);
+        if piece.is_empty() {
+            return Ok(());
         }
-        Ok(())
+        self.bounds.metrics.sent_bytes.inc_by(piece.len() as u64);
+        let sent = self.pieces.send(Piece::Data(piece)).await;
+        sent.map_err(|_| gone())
     }
 
     /// Ends the call. After a torn message the stream is reset.

@@ -17,7 +17,6 @@ use super::{ClientIds, IN_FLIGHT_MAX};
 use crate::node::audit::Audit;
 use crate::node::audit::requests::Audited;
 use crate::node::inbox::{Inbox, Stopped};
-use crate::node::intake::Intake;
 use crate::node::outlet::{Answers, BATCH_BYTES, Outlet};
 use kvd_core::driver::{ClientId, Input, answer_bytes};
 
@@ -85,11 +84,6 @@ impl Connector {
 
     pub(in crate::node) fn account(&self) -> &Arc<Account> {
         &self.inbox.account
-    }
-
-    /// For those who read a large request before they send it here.
-    pub(in crate::node) fn intake(&self) -> &Intake {
-        &self.inbox.intake
     }
 
     /// Whether the node takes no more requests.

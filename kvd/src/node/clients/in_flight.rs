@@ -2,19 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use kvd_account::{Charge, Holder, Kind};
 use kvd_api::cause::Limit;
-use kvd_api::protocol::{Request, RequestFrame, Response};
+use kvd_api::protocol::{Refusal, Request, RequestFrame, Response};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
 
 use super::IN_FLIGHT_MAX;
+use super::upload::SIGN_EVERY;
 use crate::node::outlet::{REQUEST_BYTES, WeakOutlet};
-
-/// A stream that waits for memory looks again after this time, and gets a sign of life.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 pub(super) struct InFlight {
     pub(super) holder: Arc<Holder>,
@@ -76,7 +73,7 @@ impl InFlight {
     /// Waits until there is memory for a request, or the stream has ended.
     pub(super) async fn wait_for_memory(&self, client: &WeakOutlet) {
         while !self.has_memory_for(1) && !self.permits.is_closed() {
-            let answered = tokio::time::timeout(LOOK_EVERY, self.answered.notified()).await;
+            let answered = tokio::time::timeout(SIGN_EVERY, self.answered.notified()).await;
             // Signs of life must not pile up for a client that does not read.
             if answered.is_err() && self.holder.held(Kind::Answer) == 0 {
                 client.send_sign_of_life();
@@ -101,6 +98,7 @@ impl InFlight {
         }
         let bytes = REQUEST_BYTES + 2 * frame.encode().len();
         let Some(charge) = self.holder.try_charge(Kind::Watcher, bytes) else {
+            self.holder.account().note_turned_away();
             let held = self.holder.held(Kind::Watcher) as u64;
             client.send_short(
                 frame.id,
@@ -111,6 +109,12 @@ impl InFlight {
         open.watchers.insert(frame.id, charge);
         open.remove(1);
         true
+    }
+
+    pub(super) fn refuse_watchers(&self, why: &Refusal, client: &WeakOutlet) {
+        for id in self.open.lock().watchers.keys() {
+            client.send_short(*id, Response::Refused(why.clone()));
+        }
     }
 
     /// A watcher with an answer counts as a request again, until that is written.

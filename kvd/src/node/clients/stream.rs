@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use kvd_account::Kind;
+use kvd_account::{Kind, TimeSlice};
 use kvd_api::auth::Principal;
 use kvd_api::cause::Limit;
 use kvd_api::codec::DecodeError;
@@ -12,26 +12,31 @@ use raft_net::{FrameError, FrameReceiver, FrameSender};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::in_flight::{InFlight, is_watcher};
+use super::upload::next_request;
 use crate::node::inbox::Inbox;
-use crate::node::intake::Intake;
 use crate::node::outlet::{Answers, BATCH_BYTES, WeakOutlet};
 use kvd_core::driver::{ClientId, Input};
 
 /// The most requests that follow another one into the inbox, where they share its place.
 const FOLLOWING_MAX: usize = 255;
 
-/// A watch request waits for its turn if at least this many bytes are buffered after it.
+/// Watchers wait for a time slice if at least this many bytes are buffered after the first request.
 const BURST_BYTES: usize = 256;
 
 /// A stream does not keep the buffer of a longer batch.
 const KEPT_BYTES: usize = 16 << 10;
 
 /// Why a stream is not read any further.
-enum Ended {
-    /// The client has closed it or is gone, or the node stops.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Ended {
+    #[error("the client has closed it or is gone, or the node stops")]
     Closed,
-    Broken(FrameError),
-    Invalid(DecodeError),
+    #[error("a large request did not arrive whole and in time")]
+    Unfinished,
+    #[error(transparent)]
+    Broken(#[from] FrameError),
+    #[error(transparent)]
+    Invalid(#[from] DecodeError),
 }
 
 /// Reads requests until the stream ends. Each one takes a permit, which its answer gives back.
@@ -52,7 +57,9 @@ pub(super) async fn read_requests<R: AsyncRead + Unpin>(
     };
     match ended {
         Ended::Closed => {}
-        Ended::Broken(error) => tracing::debug!(%error, "client stream ended"),
+        Ended::Unfinished | Ended::Broken(_) => {
+            tracing::debug!(error = %ended, "client stream ended")
+        }
         Ended::Invalid(error) => {
             tracing::warn!(%error, client = %principal.user(), "invalid request: stream closed");
         }
@@ -70,13 +77,8 @@ async fn read_batch<R: AsyncRead + Unpin>(
 ) -> Result<(), Ended> {
     in_flight.wait_for_memory(outlet).await;
     let permits = &in_flight.permits;
-    let (frame, bytes) = next_request(receiver, outlet, &inbox.intake).await?;
+    let (frame, bytes) = next_request(receiver, outlet, &inbox.account).await?;
     permits.acquire().await.map_err(|_| Ended::Closed)?.forget();
-    // Other requests wait for memory, but watchers are taken or refused as fast as they come.
-    if is_watcher(&frame) && receiver.buffered_bytes() >= BURST_BYTES {
-        let _waiting = in_flight.holder.charge(Kind::Request, bytes);
-        inbox.pace.wait_for_turn().await;
-    }
     let mut following = Vec::new();
     let most = if in_flight.has_memory_for(FOLLOWING_MAX) {
         FOLLOWING_MAX
@@ -92,6 +94,10 @@ async fn read_batch<R: AsyncRead + Unpin>(
         1 + following.len(),
         bytes + buffered - receiver.buffered_bytes(),
     );
+    // Other requests wait for memory, but watchers are taken or refused as fast as they come.
+    if buffered >= BURST_BYTES && following.iter().chain([&frame]).any(is_watcher) {
+        TimeSlice::wait().await;
+    }
     let is_admitted = in_flight.admit(&frame, outlet);
     following.retain(|it| in_flight.admit(it, outlet));
     let frame = match is_admitted {
@@ -108,32 +114,17 @@ async fn read_batch<R: AsyncRead + Unpin>(
     sent.map_err(|_| Ended::Closed).and(read)
 }
 
-/// The next request, and its length.
-async fn next_request<R: AsyncRead + Unpin>(
-    receiver: &mut FrameReceiver<R>,
-    outlet: &WeakOutlet,
-    intake: &Intake,
-) -> Result<(RequestFrame, usize), Ended> {
-    let received = intake.recv(receiver, outlet).await.map_err(Ended::Broken)?;
-    let (bytes, share) = received.ok_or(Ended::Closed)?;
-    let mut frame = RequestFrame::decode(&bytes).map_err(Ended::Invalid)?;
-    if let Some(share) = share {
-        share.attach_to_write(&mut frame);
-    }
-    Ok((frame, bytes.len()))
-}
-
-/// Decodes at most `room` requests that have been read already. They need no share of the intake,
-/// because one read is short unless the request before them had a share.
+/// Decodes at most `room` requests that have been read already. They do not wait for room,
+/// because one read is short unless the request before them had to.
 fn take_arrived<R: AsyncRead + Unpin>(
     receiver: &mut FrameReceiver<R>,
     room: usize,
     requests: &mut Vec<RequestFrame>,
 ) -> Result<(), Ended> {
     while requests.len() < room
-        && let Some(frame) = receiver.try_recv().map_err(Ended::Broken)?
+        && let Some(frame) = receiver.try_recv()?
     {
-        requests.push(RequestFrame::decode(&frame).map_err(Ended::Invalid)?);
+        requests.push(RequestFrame::decode(&frame)?);
     }
     Ok(())
 }
@@ -237,11 +228,11 @@ mod tests {
         let mut clients = Clients::default();
         let client = NewClient {
             trail: clients.audit.trail("test", None, None),
-            door: kvd_account::Door::Quic,
+            listener: kvd_account::Listener::Quic,
             principal: Principal::new(Role::Client, "app"),
             receiver: FrameReceiver::new(requests, FRAME_BYTES),
             sender: FrameSender::new(answers, FRAME_BYTES),
-            place: None,
+            slot: None,
         };
         clients.serve(client, inbox);
         let frame = |id| {
@@ -304,9 +295,12 @@ mod tests {
             let (theirs, requests) = tokio::io::duplex(FRAME_BYTES);
             let frame = |id| {
                 let query = WatchQuery::new(KeyRange::All, Position::at(1));
-                let body = Request::Watch {
-                    query,
-                    timeout_ms: 1,
+                let body = match id {
+                    0 if count > 1 => Request::Status,
+                    _ => Request::Watch {
+                        query,
+                        timeout_ms: 1,
+                    },
                 };
                 RequestFrame { id, body }.encode()
             };

@@ -36,11 +36,11 @@ pub(crate) fn listen(
     trail: Arc<dyn Trail>,
 ) -> Result<(), Failure> {
     let listener = bind(path)?;
-    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     tokio::spawn(async move {
         let mut is_logged = false;
         loop {
-            let place = places.clone().acquire_owned().await;
+            let slot = slots.clone().acquire_owned().await;
             let stream = match listener.accept().await {
                 Ok((stream, _)) => {
                     is_logged = false;
@@ -59,12 +59,12 @@ pub(crate) fn listen(
             if let Some(principal) = principal_of(&stream, &*trail) {
                 let (read, write) = stream.into_split();
                 let client = NewClient {
-                    door: kvd_account::Door::Socket,
+                    listener: kvd_account::Listener::Socket,
                     trail: trail.clone(),
                     principal,
                     receiver: FrameReceiver::new(read, frame_bytes_max),
                     sender: FrameSender::new(write, frame_bytes_max),
-                    place: place.ok(),
+                    slot: slot.ok(),
                 };
                 if clients.send(client).await.is_err() {
                     return;

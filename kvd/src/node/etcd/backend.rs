@@ -22,7 +22,6 @@ use crate::config::Budget;
 use crate::node::asker::Asker;
 use crate::node::clients::concurrent::ConcurrentConnection;
 use crate::node::gate::Gate;
-use crate::node::intake::Share;
 use crate::node::known_problems::{KnownProblems, words};
 use crate::node::logins::{LoginError, Logins};
 use crate::node::observe::metrics::{Format, Metrics};
@@ -120,10 +119,6 @@ impl kvd_etcd::Node for Backend {
         }
     }
 
-    fn share(&self, bytes: usize) -> Box<dyn kvd_etcd::Share> {
-        Box::new(self.asker.connector.intake().share(bytes, None))
-    }
-
     fn view(&self, freshness: Freshness, timeout_ms: u32) -> BoxFuture<'_, Result<View, Refusal>> {
         Box::pin(self.asker.connector.view(freshness, timeout_ms))
     }
@@ -188,20 +183,6 @@ impl From<LoginError> for LoginFailure {
             LoginError::Refused(refusal) => LoginFailure::Refused(refusal),
             LoginError::System(why) => LoginFailure::System(why),
         }
-    }
-}
-
-impl kvd_etcd::Share for Share {
-    fn try_take(&mut self) -> bool {
-        Share::try_take(self)
-    }
-
-    fn take(&mut self) -> BoxFuture<'_, ()> {
-        Box::pin(Share::take(self))
-    }
-
-    fn bear_silence(&mut self, received: usize) -> BoxFuture<'_, ()> {
-        Box::pin(Share::bear_silence(self, received))
     }
 }
 

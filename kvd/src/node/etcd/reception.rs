@@ -1,7 +1,7 @@
 //! Accepts connections and passes them to the server.
 //!
-//! Each connection begins in the [lobby](crate::node::lobby), which bounds their number and their
-//! time. After its handshake it leaves for one of the [places](super::places). Those that find none
+//! Each connection begins in the [`Lobby`], which bounds their number and their
+//! time. After its handshake it leaves for one of the [`Slots`]. Those that find none
 //! stay there, and so do those whose certificate is refused.
 
 use std::io;
@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 
-use kvd_account::Account;
+use kvd_account::{Lobby, Seat, Slot, Slots};
 use kvd_api::auth::Principal;
 use kvd_etcd::{Caller, Server};
 use raft_net::SecureStream;
@@ -17,14 +17,12 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 
-use super::places::{Loan, Place, Places};
 use crate::config::EtcdConfig;
 use crate::node::audit::Audit;
 use crate::node::entrance::Entrance;
 use crate::node::farewell::Presence;
 use crate::node::gate::{Gate, Proof, Visitor, nobody};
 use crate::node::known_problems::KnownProblems;
-use crate::node::lobby::{LOGIN_STAY, Lobby, Seat};
 
 const PROTOCOLS: &[&[u8]] = &[b"h2", b"http/1.1", b"http/1.0"];
 
@@ -40,13 +38,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> Stream for S {}
 
 /// The connections of the listener.
 pub(super) struct Reception {
-    server: Server,
-    gate: Arc<Gate>,
-    audit: Arc<Audit>,
-
-    config: EtcdConfig,
-    places: Places,
-    problems: KnownProblems,
+    pub(super) server: Server,
+    pub(super) gate: Arc<Gate>,
+    pub(super) audit: Arc<Audit>,
+    pub(super) config: EtcdConfig,
+    pub(super) slots: Arc<Slots>,
+    pub(super) problems: KnownProblems,
 }
 
 /// A connection in the lobby.
@@ -66,26 +63,8 @@ enum Opened {
 }
 
 impl Reception {
-    pub(super) fn new(
-        server: Server,
-        gate: Arc<Gate>,
-        audit: Arc<Audit>,
-        config: EtcdConfig,
-        account: Arc<Account>,
-        connections_max: usize,
-    ) -> Reception {
-        Reception {
-            server,
-            gate,
-            audit,
-            config,
-            places: Places::new(connections_max, account),
-            problems: KnownProblems::default(),
-        }
-    }
-
     pub(super) async fn accept_all(self: Arc<Self>, mut entrance: Entrance) {
-        let lobby = Lobby::new();
+        let lobby = Lobby::default();
         loop {
             let (stream, remote, presence) = entrance.accept().await;
             let seat = lobby.enter(remote.ip()).await;
@@ -100,7 +79,7 @@ impl Reception {
         let opened = tokio::select! {
             biased;
             opened = self.open(stream) => opened,
-            () = guest.seat.lost() => Err(io::Error::other("the client did not begin in time")),
+            () = &mut guest.seat => Err(io::Error::other("the client did not begin in time")),
         };
         match opened {
             Ok(Opened::Plain(stream)) => {
@@ -118,7 +97,7 @@ impl Reception {
                 tokio::select! {
                     // The connection is over in any case.
                     _ = ask_for_tls(stream) => {}
-                    () = guest.seat.lost() => {}
+                    () = &mut guest.seat => {}
                 }
             }
             Ok(Opened::Closed) => {}
@@ -181,8 +160,8 @@ impl Reception {
             }
         };
         let is_tls = !matches!(proof, Proof::PlainEtcd { .. });
-        let _place = match self.take_place(guest.remote, &visitor.principal, None) {
-            Ok(place) => place,
+        let _slot = match self.take_slot(guest.remote, &visitor.principal, None) {
+            Ok(slot) => slot,
             Err(why) => {
                 let caller = Caller::beyond_limit(&why, from, is_tls);
                 return self.serve_probes(stream, guest, caller).await;
@@ -203,13 +182,13 @@ impl Reception {
         }
     }
 
-    /// Until it has shown a password or a token, the connection has a lent place, or stays in the lobby.
+    /// Until it has shown a password or a token, the connection has a lent slot, or stays in the lobby.
     async fn serve_without_certificate(self: Arc<Self>, stream: impl Stream, guest: Guest) {
-        let Guest { remote, seat } = guest;
+        let Guest { remote, mut seat } = guest;
         let (tell, mut steps) = mpsc::unbounded_channel();
-        let loan = self.places.lend(remote.ip());
+        let loan = self.slots.lend(remote.ip());
         let waiting = Unproven {
-            loan: loan.as_ref().map(|loan| loan.number),
+            loan: loan.as_ref().map(Seat::number),
             reception: self.clone(),
             remote,
             tell,
@@ -220,48 +199,43 @@ impl Reception {
             None,
         ));
         let mut serving = pin!(self.server.serve(stream, caller));
-        let mut stay = match loan {
-            Some(loan) => {
-                seat.leave_as_client();
-                Stay::Lent(loan)
-            }
-            None => Stay::Lobby(seat),
-        };
-        let _place = loop {
+        if let Some(loan) = loan {
+            std::mem::replace(&mut seat, loan).leave_as_client();
+        }
+        let _slot = loop {
             tokio::select! {
                 biased;
-                Some(step) = steps.recv() => match (step, &mut stay) {
-                    (Step::LogsIn, Stay::Lobby(seat)) => seat.prolong(LOGIN_STAY),
-                    (Step::LogsIn, Stay::Lent(_)) => {}
-                    (Step::Placed(place), _) => break place,
+                Some(step) = steps.recv() => match step {
+                    Step::LogsIn => seat.prolong(),
+                    Step::Admitted(slot) => break slot,
                 },
-                // Before `serving`, which ends the loan when it takes a place.
-                () = stay.lost() => return,
+                // Before `serving`, which ends the loan when it takes a slot.
+                () = &mut seat => return,
                 () = &mut serving => return,
             }
         };
         drop(steps);
-        if let Stay::Lobby(seat) = stay {
-            seat.leave_as_client();
-        }
+
+        seat.leave_as_client();
+
         serving.await;
     }
 
-    fn take_place(
+    fn take_slot(
         &self,
         remote: SocketAddr,
         user: &Principal,
         loan: Option<u64>,
-    ) -> Result<Place, String> {
-        self.places
-            .take(user, loan)
+    ) -> Result<Slot, String> {
+        let slot = self.slots.take(user.borrowed(), loan);
+        slot.map_err(|refusal| refusal.to_string())
             .inspect_err(|why| self.log_refusal(remote, why))
     }
 
     async fn serve_probes(&self, stream: impl Stream, mut guest: Guest, caller: Caller) {
         tokio::select! {
             () = self.server.serve(stream, caller) => {}
-            () = guest.seat.lost() => {}
+            () = &mut guest.seat => {}
         }
     }
 
@@ -280,28 +254,13 @@ impl Reception {
     }
 }
 
-/// Where a connection without a certificate is.
-enum Stay<'a> {
-    Lobby(Seat),
-    Lent(Loan<'a>),
-}
-
-impl Stay<'_> {
-    async fn lost(&mut self) {
-        match self {
-            Stay::Lobby(seat) => seat.lost().await,
-            Stay::Lent(loan) => drop((&mut loan.ended).await),
-        }
-    }
-}
-
 /// What a connection without a certificate has achieved.
 enum Step {
     LogsIn,
-    Placed(Place),
+    Admitted(Slot),
 }
 
-/// Tells the task of such a connection. A send fails if the connection has its place.
+/// Tells the task of such a connection. A send fails if the connection has its slot.
 struct Unproven {
     reception: Arc<Reception>,
     remote: SocketAddr,
@@ -319,11 +278,8 @@ impl kvd_etcd::Waiting for Unproven {
     }
 
     fn take_place_for(&self, user: &Principal) -> Result<(), String> {
-        let _ = self.tell.send(Step::Placed(self.reception.take_place(
-            self.remote,
-            user,
-            self.loan,
-        )?));
+        let slot = self.reception.take_slot(self.remote, user, self.loan)?;
+        let _ = self.tell.send(Step::Admitted(slot));
         Ok(())
     }
 }

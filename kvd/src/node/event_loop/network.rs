@@ -50,6 +50,9 @@ impl EventLoop {
             }
             NetEvent::Refused { remote, reason } => {
                 self.clients.audit.turned_away("quic", remote, &reason);
+                if reason.contains(&raft_net::Refusal::TooManyConnections.to_string()) {
+                    self.inbox.account.note_turned_away();
+                }
                 // A refused peer or client tries again and again; clients use another port each
                 // time.
                 let problem = format!("{} {}", remote.ip(), known_problems::words(&reason));
@@ -92,7 +95,7 @@ impl EventLoop {
             Err(why) => return self.clients.audit.turned_away("quic", stream.remote, &why),
         };
         let client = NewClient {
-            door: kvd_account::Door::Quic,
+            listener: kvd_account::Listener::Quic,
             principal: visitor.principal.clone(),
             trail: self
                 .clients
@@ -100,7 +103,7 @@ impl EventLoop {
                 .trail("quic", Some(stream.remote), Some(&visitor)),
             receiver: stream.receiver,
             sender: stream.sender,
-            place: None,
+            slot: None,
         };
         self.clients.serve(client, self.inbox.clone());
     }

@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Instant;
 
+use kvd_api::cause::Limit;
 use kvd_store::machine::Machines;
 use raft_net::Endpoint;
 use rustix::process::{Resource, getrlimit};
@@ -24,7 +25,7 @@ use crate::node::disk::{Disk, SnapshotTasks};
 use crate::node::etcd::{self, Backend, Board, Service};
 use crate::node::farewell::Farewell;
 use crate::node::gate::Gate;
-use crate::node::http::{self, LiveCache, Site, UsualPlaces, WatcherPlaces, share_descriptors};
+use crate::node::http::{self, LiveCache, Site, divide_descriptors};
 use crate::node::inbox::Inbox;
 use crate::node::known_problems::KnownProblems;
 use crate::node::links::Links;
@@ -61,20 +62,14 @@ impl EventLoop {
         let found = FoundBudget::find(config.memory_bytes);
         tracing::info!(budget = %found, "memory");
         let mut booted = boot::boot(config, found, machines)?;
-        let (hello, cluster) = (booted.hello, booted.cluster);
+        let (hello, cluster) = (booted.hello.clone(), booted.cluster);
         let boot_counter = hello.boot_counter;
         // A recovery raises the epoch, and counts the starts of the directory anew.
         let follows_recovery = hello.cluster_epoch > FIRST_EPOCH && boot_counter == 1;
         let (inbox, queued) = Inbox::new(INBOX_MAX);
         let (metrics, recent) = (Arc::<Metrics>::default(), Arc::<Recent>::default());
         let mut clients = Clients::new(Audit::new(metrics.refusals()));
-        let memory = Memory::start(
-            config.memory_bytes,
-            found,
-            &inbox,
-            booted.snapshots.clone(),
-            &mut booted.driver,
-        );
+        let memory = Memory::start(config.memory_bytes, found, &inbox, &mut booted);
         let connector = clients.connector(inbox.clone());
         let asker = Asker {
             disk: TrialSync::new(config.node.data.clone()).into(),
@@ -112,9 +107,9 @@ impl EventLoop {
             config.token_lifetime,
             store,
         );
-        let (etcd_places, descriptors) = share_with_etcd(config);
+        let (etcd_slots, descriptors) = descriptors_for_etcd(config);
         let (connections, watchers) =
-            share_descriptors(descriptors, config.http_clients, config.http_watchers);
+            divide_descriptors(descriptors, config.http_clients, config.http_watchers);
         let farewell = Farewell::default();
         let backend = Backend {
             asker: asker.clone(),
@@ -129,7 +124,7 @@ impl EventLoop {
         backend.board.post(cluster, &booted.driver);
         let etcd = serve_etcd(
             config,
-            etcd_places,
+            etcd_slots,
             backend,
             member_address,
             farewell.clone(),
@@ -143,13 +138,12 @@ impl EventLoop {
             etcd: etcd.as_ref().map(|it| it.port.server.clone()),
             recent: recent.clone(),
             live: LiveCache::default(),
-            pace: Default::default(),
             long_page: Default::default(),
             cluster: config.cluster.clone(),
             node: config.node.name.clone(),
             endpoint: endpoint.clone(),
-            watchers: WatcherPlaces::new(watchers),
-            connections: UsualPlaces::new(connections),
+            watchers: inbox.account.slots(Limit::HttpWatchers, watchers),
+            connections: inbox.account.slots(Limit::HttpConnections, connections),
             farewell: farewell.clone(),
             request_bytes: config.limits.request_bytes,
         };
@@ -246,24 +240,24 @@ impl EventLoop {
     }
 }
 
-/// Shares the file descriptors of the process. Returns the number of connections for the etcd
+/// Divides the file descriptors of the process. Returns the number of connections for the etcd
 /// listener, and the descriptors that are left.
-fn share_with_etcd(config: &Config) -> (usize, u64) {
+fn descriptors_for_etcd(config: &Config) -> (usize, u64) {
     let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     if config.etcd.is_none() {
         return (0, descriptors);
     }
     let http = config.http_clients.saturating_add(config.http_watchers);
     let http = config.http.listen.map_or(0, |_| http);
-    let (places, _) = share_descriptors(descriptors, config.etcd_clients, http);
-    if places < config.etcd_clients {
+    let (slots, _) = divide_descriptors(descriptors, config.etcd_clients, http);
+    if slots < config.etcd_clients {
         tracing::info!(
             descriptors,
-            places,
+            slots,
             "too few file descriptors for limits.etcd_clients"
         );
     }
-    (places, descriptors.saturating_sub(places as u64))
+    (slots, descriptors.saturating_sub(slots as u64))
 }
 
 /// Opens the listener of the etcd API, if one is configured.

@@ -51,6 +51,9 @@ impl EventLoop {
         let mut warnings = self.certificates.warnings(shared.foreign.as_ref());
         warnings.extend(self.gate.warnings.iter().cloned());
         warnings.extend(self.revocations.warning(shared));
+        warnings.extend(self.memory.warning(shared.driver.ticks()));
+        let turned_away = self.inbox.account.turned_away_count();
+        self.observer.metrics.note_turned_away(turned_away);
         shared
             .driver
             .step(Note::CertificateWarnings(warnings).into());

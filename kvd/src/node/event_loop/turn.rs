@@ -54,7 +54,7 @@ impl EventLoop {
                 .step(Note::OtherWatchers(etcd.board.watchers()).into());
         }
         let done = self.carry_out(effects)?;
-        self.memory.share_room(&mut self.shared.driver);
+        self.memory.grant_room(&mut self.shared.driver);
         self.disk.follow_room(&self.shared.driver);
         let is_over = |limit: tokio::time::Instant| limit <= tokio::time::Instant::now();
         Ok((done || self.stopping.is_some_and(is_over)).then_some(End::Stopped))

@@ -8,9 +8,9 @@ use axum::body::{Body, Bytes, HttpBody as _};
 use axum::extract::{FromRequest, Request};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response as HttpResponse};
+use kvd_account::{Upload, attach};
 
 use super::Site;
-use crate::node::intake::{Late, Share};
 
 /// Form encoding makes a value up to three times as long.
 const BODY_FACTOR: u64 = 3;
@@ -37,31 +37,31 @@ impl FromRequest<Arc<Site>> for WholeBody {
         let (mut body, request_bytes) = (request.into_body(), site.request_bytes);
         let announced = body.size_hint().exact();
         let cut = |bytes: u64| bytes.min(limit(request_bytes) as u64) as usize;
-        let intake = site.asker.connector.intake();
-        let mut share = intake.share(cut(announced.unwrap_or(request_bytes)), None);
-        share.take().await;
+        let account = site.asker.connector.account();
+        let mut upload = account.upload(cut(announced.unwrap_or(request_bytes)));
+        upload.take().await;
         let mut bytes = Vec::with_capacity(announced.map_or(0, cut));
-        while let Some(piece) = next_piece(&mut body, &mut share, bytes.len()).await? {
+        while let Some(piece) = next_piece(&mut body, &mut upload, bytes.len()).await? {
             if bytes.len() + piece.len() > limit(request_bytes) {
                 return Err(Unread::TooLarge { request_bytes });
             }
             bytes.extend_from_slice(&piece);
         }
-        Ok(WholeBody(share.attach(bytes.into())))
+        Ok(WholeBody(attach(bytes, upload)))
     }
 }
 
 /// The bytes that follow the `received` ones; `None` at the end.
 async fn next_piece(
     body: &mut Body,
-    share: &mut Share,
+    upload: &mut Upload,
     received: usize,
 ) -> Result<Option<Bytes>, Unread> {
     let frame = poll_fn(|context| Pin::new(&mut *body).poll_frame(context));
-    let frame = share.receive(received, frame).await;
-    let frame = frame.map_err(|Late| Unread::Late)?;
+    let frame = upload.receive(received, frame).await;
+    let frame = frame.ok_or(Unread::Late)?;
     let frame = frame.transpose().map_err(Unread::Broken)?;
-    share.take().await;
+    upload.take().await;
     // Trailers add nothing.
     Ok(frame.map(|frame| frame.into_data().unwrap_or_default()))
 }

@@ -18,7 +18,7 @@ use raft_net::CertificateDer;
 
 use super::authorization::{is_login, login_required, not_logged_in, token};
 use super::charged::charged;
-use super::connections::{Bounded, Place};
+use super::connections::{Bounded, Standing};
 use super::secure::Secured;
 use super::{Endpoint, Site, close, refused};
 use crate::node::gate::{Invalid, Proof, Visitor};
@@ -36,7 +36,7 @@ pub(super) struct Caller {
     /// Whom that stands for. The first request finds out.
     visitor: Arc<OnceLock<Result<Arc<Visitor>, Invalid>>>,
     pub(super) address: SocketAddr,
-    pub(super) place: Place,
+    pub(super) standing: Standing,
     pub(super) holder: Arc<Holder>,
 }
 
@@ -62,7 +62,7 @@ impl Connected<IncomingStream<'_, Bounded>> for Caller {
             chain: None,
             visitor: Arc::default(),
             address: *stream.remote_addr(),
-            place: stream.io().place.clone(),
+            standing: stream.io().standing.clone(),
             holder: stream.io().stream.holder().clone(),
         }
     }
@@ -74,7 +74,7 @@ impl Connected<IncomingStream<'_, Secured>> for Caller {
             chain: Some(stream.io().chain().into()),
             visitor: Arc::default(),
             address: *stream.remote_addr(),
-            place: stream.io().get_ref().place.clone(),
+            standing: stream.io().get_ref().standing.clone(),
             holder: stream.io().get_ref().stream.holder().clone(),
         }
     }
@@ -153,7 +153,7 @@ pub(super) async fn admit(
     if let Err(why) = check_headers(&request, caller.chain.is_none()) {
         return caller.refuse(&site, Unserved::Forbidden(why));
     }
-    caller.place.note_request();
+    caller.standing.note_request();
     let token = token(&request);
     let proofs = Proofs { caller, token };
     let principal = match proofs.principal(&site).await {
@@ -164,8 +164,11 @@ pub(super) async fn admit(
     let may_log_in = who.is_anonymous()
         && !is_login(&request)
         && (!site.gate.is_closed_to(who) || site.logins.rights().table().is_enabled);
-    let Caller { place, holder, .. } = proofs.caller.clone();
-    let beyond_limit = place.refusal(who, &site.connections);
+    let Caller {
+        standing, holder, ..
+    } = proofs.caller.clone();
+    let beyond_limit = standing.refusal(who, &site.connections);
+    let is_last = holder.is_dismissed();
     request.extensions_mut().insert(principal);
     request.extensions_mut().insert(proofs);
     // A client with pipelined requests may not have read the last answer.
@@ -175,7 +178,7 @@ pub(super) async fn admit(
     let response = serve(beyond_limit, request, next)
         .await
         .map(|body| charged(body, holder));
-    let response = if site.farewell.has_begun() {
+    let response = if is_last || site.farewell.has_begun() {
         close(response)
     } else {
         response

@@ -2,13 +2,13 @@
 //! the log needs.
 //!
 //! Connections beyond the limit wait. An idle connection is closed after a minute, or after a second
-//! while others wait. If that frees no place, those that wait get one of a few extra places, where
+//! while others wait. If that frees no slot, those that wait get one of a few extra slots, where
 //! only probes are served and all other requests are told the limit.
 //!
-//! A watch may last for months. Its connection changes to a place among the watchers, so that
+//! A watch may last for months. Its connection changes to a slot among the watchers, so that
 //! watches never take what other requests need.
 //!
-//! With TLS, a connection has a seat in the [lobby](crate::node::lobby) until it has shown a
+//! With TLS, a connection has a seat in the [lobby](kvd_account::Lobby) until it has shown a
 //! certificate or a token.
 
 use std::future::{Future, poll_fn};
@@ -19,41 +19,37 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use axum::serve::Listener;
 use futures_util::future::{Fuse, FusedFuture as _, FutureExt as _};
-use kvd_account::{Account, Door, Holder, Metered};
+use kvd_account::{Account, Holder, Listener, Metered, Seat, Slot, Slots};
 use kvd_api::auth::PrincipalRef;
 use kvd_api::cause::Limit;
 use kvd_api::protocol::Refusal;
-use kvd_api::share::{Portion, Shares};
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use crate::node::entrance::Entrance;
 use crate::node::farewell::Presence;
-use crate::node::lobby::Seat;
 
 /// How long a connection may be idle.
 const IDLE_MAX: Duration = Duration::from_secs(60);
-/// How long a connection may be idle while all places are taken.
+/// How long a connection may be idle while all slots are taken.
 const CROWDED_IDLE_MAX: Duration = Duration::from_secs(1);
-/// How long connections wait while no place becomes free. Idle ones are closed before.
+/// How long connections wait while no slot becomes free. Idle ones are closed before.
 const WAIT_MAX: Duration = Duration::from_secs(2);
-/// Places for connections that have waited in vain. They last for one request.
-const EXTRA_PLACES: usize = 16;
+/// Slots for connections that have waited in vain. They last for one request.
+const EXTRA_SLOTS: usize = 16;
 /// How often an idle connection checks the time.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 
-/// File descriptors that these places never take: segments of the log, snapshots in transfer,
-/// sockets, the TLS connections that have no place yet, and what the runtime needs.
+/// File descriptors that these slots never take: segments of the log, snapshots in transfer,
+/// sockets, the TLS connections that have no slot yet, and what the runtime needs.
 const DESCRIPTORS_KEPT: u64 = 512;
 
 /// Lowers the numbers of connections for requests and for watchers to what this many file
 /// descriptors allow. Neither kind leaves the other with less than half.
-pub(crate) fn share_descriptors(
+pub(crate) fn divide_descriptors(
     descriptors: u64,
     clients: usize,
     watchers: usize,
@@ -63,229 +59,127 @@ pub(crate) fn share_descriptors(
     (clients.max(1), watchers.min(spare - clients).max(1))
 }
 
-/// The places of the connections that stream changes.
+/// The slot or the seat of a connection, shared with the requests on it.
 #[derive(Clone)]
-pub(crate) struct WatcherPlaces {
-    places: Arc<Semaphore>,
-    count: u32,
-    shares: Arc<Mutex<Shares>>,
-}
+pub(super) struct Standing(Arc<Mutex<State>>);
 
-impl WatcherPlaces {
-    pub(crate) fn new(count: usize) -> WatcherPlaces {
-        let count = u32::try_from(count).unwrap_or(u32::MAX);
-        let places = Arc::new(Semaphore::new(count as usize));
-        WatcherPlaces {
-            places,
-            count,
-            shares: Arc::default(),
-        }
-    }
-}
-
-/// The place that a connection takes, shared with the requests on it.
-#[derive(Clone)]
-pub(super) struct Place(Arc<Mutex<Taken>>);
-
-struct Taken {
-    permit: Option<OwnedSemaphorePermit>,
-    /// The place counts for the user of its first request.
-    portion: Option<Portion>,
-    kind: Kind,
+struct State {
+    held: Held,
+    /// In the lobby.
+    seat: Option<Seat>,
     /// Something was asked and nothing written since: a request is being handled.
     is_asked: bool,
-    guest: Option<Guest>,
 }
 
-/// A connection in the lobby.
-struct Guest {
-    seat: Seat,
-    /// Where it gets a place if it shows a token.
-    places: UsualPlaces,
+/// The slot of a connection.
+pub(super) enum Held {
+    Nothing,
+    /// One that `limits.http_clients` counts.
+    Usual(Slot),
+    Watcher {
+        _slot: Slot,
+    },
+    /// It has an extra slot, or keeps its seat.
+    BeyondLimit {
+        _extra: Option<Slot>,
+    },
 }
 
-/// The places that `limits.http_clients` counts.
-#[derive(Clone)]
-pub(crate) struct UsualPlaces {
-    permits: Arc<Semaphore>,
-    count: usize,
-    shares: Arc<Mutex<Shares>>,
-}
-
-impl UsualPlaces {
-    pub(crate) fn new(count: usize) -> UsualPlaces {
-        UsualPlaces {
-            permits: Arc::new(Semaphore::new(count.max(1))),
-            count,
-            shares: Arc::default(),
-        }
-    }
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
-    /// No place yet.
-    Lobby,
-    Usual,
-    Watcher,
-    /// Beyond this limit.
-    Extra(usize),
-}
-
-impl Place {
-    fn new(permit: Option<OwnedSemaphorePermit>, kind: Kind) -> Place {
-        Place(Arc::new(Mutex::new(Taken {
-            permit,
-            portion: None,
-            kind,
-            is_asked: false,
-            guest: None,
-        })))
-    }
-
+impl Standing {
     /// Keeps the connection from counting as idle until it answers. The connection cannot tell by
     /// itself if it has read the request together with the handshake, or with an earlier request.
     pub(super) fn note_request(&self) {
         self.0.lock().is_asked = true;
     }
 
-    /// Lets a connection in the lobby stay this long, unless it is displaced.
-    pub(super) fn stay_in_lobby(&self, time: Duration) {
-        if let Some(guest) = &mut self.0.lock().guest {
-            guest.seat.prolong(time);
-        }
+    /// Lets a connection in the lobby stay for a login.
+    pub(super) fn stay_in_lobby(&self) {
+        self.0.lock().seat.iter_mut().for_each(Seat::prolong);
     }
 
-    /// Changes from the lobby to a usual place. If none becomes free, the connection keeps its seat
-    /// and is beyond the limit.
-    pub(super) async fn leave_lobby(&self) {
-        let Some(places) = self.0.lock().guest.as_ref().map(|it| it.places.clone()) else {
+    /// Changes from the lobby to a usual slot, if one becomes free.
+    pub(super) async fn leave_lobby(&self, slots: &Slots) {
+        if self.0.lock().seat.is_none() {
             return;
-        };
+        }
         self.note_request();
-        let permit = timeout(WAIT_MAX, places.permits.acquire_owned()).await;
-        let Ok(Ok(permit)) = permit else {
-            self.0.lock().kind = Kind::Extra(places.count);
-            return;
-        };
-        self.free_seat();
-        let mut taken = self.0.lock();
-        taken.permit = Some(permit);
-        taken.kind = Kind::Usual;
-    }
-
-    fn free_seat(&self) {
-        if let Some(guest) = self.0.lock().guest.take() {
-            guest.seat.leave_as_client();
+        match timeout(WAIT_MAX, slots.wait()).await {
+            Ok(slot) => self.hold(Held::Usual(slot)),
+            Err(_) => self.0.lock().held = Held::BeyondLimit { _extra: None },
         }
     }
 
-    /// The refusal of requests on a connection beyond the limit, or beyond the share of its user.
-    pub(super) fn refusal(&self, who: PrincipalRef<'_>, places: &UsualPlaces) -> Option<Refusal> {
-        let mut taken = self.0.lock();
-        if let Kind::Extra(limit) = taken.kind {
-            return Some(Limit::HttpConnections.overloaded(limit as u64));
+    /// Frees the seat or the slot that the connection had.
+    pub(super) fn hold(&self, held: Held) {
+        let mut state = self.0.lock();
+        state.held = held;
+        if let Some(seat) = state.seat.take() {
+            seat.leave_as_client();
         }
-        if taken.portion.is_none() && !who.is_anonymous() {
-            let free = places.permits.available_permits() + 1;
-            match places.shares.lock().take(who, free, places.count) {
-                Ok(portion) => taken.portion = Some(portion),
-                Err(held) => return Some(Limit::HttpConnections.overloaded_by(who.user(), held)),
-            }
-        }
-        None
     }
 
-    /// Changes to a place among the watchers. The connection must be closed after this request.
-    ///
-    /// # Errors
-    /// All of these places are taken, or the user has its share.
-    pub(super) fn become_watcher(
-        &self,
-        who: PrincipalRef<'_>,
-        watchers: &WatcherPlaces,
-    ) -> Result<(), Refusal> {
-        let permit = watchers.places.clone().try_acquire_owned();
-        let permit = permit.map_err(|_| Limit::HttpWatchers.overloaded(watchers.count.into()))?;
-        let free = watchers.places.available_permits() + 1;
-        let portion = watchers
-            .shares
-            .lock()
-            .take(who, free, watchers.count as usize);
-        let portion =
-            portion.map_err(|held| Limit::HttpWatchers.overloaded_by(who.user(), held))?;
-        self.free_seat();
-        *self.0.lock() = Taken {
-            portion: Some(portion),
-            permit: Some(permit),
-            kind: Kind::Watcher,
-            is_asked: true,
-            guest: None,
-        };
-        Ok(())
+    /// The refusal of requests on a connection beyond the limit, or beyond the quota of its user.
+    pub(super) fn refusal(&self, who: PrincipalRef<'_>, slots: &Slots) -> Option<Refusal> {
+        match &mut self.0.lock().held {
+            Held::BeyondLimit { .. } => Some(slots.refuse()),
+            Held::Usual(slot) => slots.assign(slot, who).err(),
+            Held::Nothing | Held::Watcher { .. } => None,
+        }
     }
 }
 
-/// The places of the connections for requests.
-pub(super) struct Places {
-    pub(super) usual: UsualPlaces,
-    extra: Arc<Semaphore>,
+/// Where connections wait for their slots.
+pub(super) struct Queue {
+    usual: Arc<Slots>,
+    extra: Arc<Slots>,
     /// The last connection has waited in vain, so the next one need not.
     is_stuck: bool,
 }
 
-impl Places {
-    pub(super) fn new(usual: UsualPlaces) -> Places {
-        Places {
+impl Queue {
+    pub(super) fn new(account: &Arc<Account>, usual: Arc<Slots>) -> Queue {
+        Queue {
             usual,
-            extra: Arc::new(Semaphore::new(EXTRA_PLACES)),
+            extra: account.slots(Limit::HttpConnections, EXTRA_SLOTS),
             is_stuck: false,
         }
     }
 
-    /// Waits for a place.
-    pub(super) async fn find(&mut self) -> Place {
-        let patience = if self.is_stuck {
-            Duration::ZERO
-        } else {
-            WAIT_MAX
-        };
+    /// Waits until a connection has a slot. Its handshake does not count as a request.
+    pub(super) async fn admit(&mut self, connection: &mut Connection) {
         let extra = async {
-            sleep(patience).await;
-            self.extra.clone().acquire_owned().await
+            if !self.is_stuck {
+                sleep(WAIT_MAX).await;
+            }
+            self.extra.wait().await
         };
-        let (permit, kind) = tokio::select! {
+        let held = tokio::select! {
             biased;
-            permit = self.usual.permits.clone().acquire_owned() => (permit, Kind::Usual),
-            permit = extra => (permit, Kind::Extra(self.usual.count)),
+            slot = self.usual.wait() => Held::Usual(slot),
+            slot = extra => Held::BeyondLimit { _extra: Some(slot) },
         };
-        self.is_stuck = kind != Kind::Usual;
-        Place::new(Some(permit.expect("nobody closes the semaphores")), kind)
+        self.is_stuck = !matches!(held, Held::Usual(_));
+        connection.standing.hold(held);
+        connection.note(false);
     }
 }
 
 /// A listener that serves a limited number of connections at a time.
 pub(super) struct Bounded {
-    entrance: Entrance,
-    places: Places,
+    pub(super) entrance: Entrance,
+    pub(super) queue: Queue,
 }
 
-impl Bounded {
-    pub(super) fn new(entrance: Entrance, usual: UsualPlaces) -> Bounded {
-        let places = Places::new(usual);
-        Bounded { entrance, places }
-    }
-}
-
-impl Listener for Bounded {
+impl axum::serve::Listener for Bounded {
     type Io = Connection;
     type Addr = SocketAddr;
 
     async fn accept(&mut self) -> (Connection, SocketAddr) {
         let (stream, remote, presence) = self.entrance.accept().await;
-        let place = self.places.find().await;
-        let holder = self.entrance.account.connect(Door::Http);
-        (Connection::new(stream, place, holder, presence), remote)
+        let holder = self.entrance.account.connect(Listener::Http);
+        let mut connection = Connection::new(stream, None, holder, presence);
+        self.queue.admit(&mut connection).await;
+        (connection, remote)
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
@@ -294,13 +188,13 @@ impl Listener for Bounded {
 }
 
 /// Completes when the certificate of a client has been refused.
-type Dismissal = Pin<Box<dyn Future<Output = ()> + Send>>;
+type Revocation = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// One connection, with its place.
+/// One connection, with its slot.
 pub(super) struct Connection {
     pub(super) stream: Metered<TcpStream>,
-    pub(super) place: Place,
-    dismissal: Option<Fuse<Dismissal>>,
+    pub(super) standing: Standing,
+    revocation: Option<Fuse<Revocation>>,
     /// When something was last read or written.
     active: Instant,
     check: Pin<Box<Sleep>>,
@@ -308,39 +202,37 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    fn new(stream: TcpStream, place: Place, holder: Arc<Holder>, presence: Presence) -> Connection {
+    /// With a seat, its reads and writes fail when it loses that.
+    pub(super) fn new(
+        stream: TcpStream,
+        seat: Option<Seat>,
+        holder: Arc<Holder>,
+        presence: Presence,
+    ) -> Connection {
+        let state = State {
+            held: Held::Nothing,
+            seat,
+            is_asked: false,
+        };
         Connection {
             stream: Metered::new(stream, holder),
-            place,
-            dismissal: None,
+            standing: Standing(Arc::new(state.into())),
+            revocation: None,
             active: Instant::now(),
             check: Box::pin(sleep(CHECK_EVERY)),
             _presence: presence,
         }
     }
 
-    /// A connection whose reads and writes fail when it loses this seat.
-    pub(super) fn in_lobby(
-        stream: TcpStream,
-        seat: Seat,
-        places: UsualPlaces,
-        account: &Arc<Account>,
-        presence: Presence,
-    ) -> Connection {
-        let place = Place::new(None, Kind::Lobby);
-        place.0.lock().guest = Some(Guest { seat, places });
-        Connection::new(stream, place, account.connect(Door::Lobby), presence)
-    }
-
     /// Frees the seat of a client that has shown its certificate.
     pub(super) fn leave_lobby(&mut self) {
-        self.place.free_seat();
-        self.stream.holder().enter(Door::Http);
+        self.standing.hold(Held::Nothing);
+        self.stream.holder().enter(Listener::Http);
     }
 
     /// Lets all reads and writes fail once this future has completed.
-    pub(super) fn end_with(&mut self, dismissal: Dismissal) {
-        self.dismissal = Some(dismissal.fuse());
+    pub(super) fn end_with(&mut self, revocation: Revocation) {
+        self.revocation = Some(revocation.fuse());
     }
 
     /// Waits until the connection loses its seat.
@@ -352,21 +244,17 @@ impl Connection {
         .await;
     }
 
-    /// Takes a place after the handshake, which does not count as a request.
-    pub(super) fn take(&mut self, place: Place) {
-        self.place = place;
-        self.note(false);
-    }
-
     fn check_welcome(&mut self, context: &mut Context<'_>) -> io::Result<()> {
-        let guest = &mut self.place.0.lock().guest;
-        if guest.as_mut().is_some_and(|it| it.seat.is_lost(context)) {
+        let seat = &mut self.standing.0.lock().seat;
+        if let Some(seat) = seat
+            && seat.poll_unpin(context).is_ready()
+        {
             let why = "the client did not show a certificate in time";
             return Err(io::Error::new(io::ErrorKind::TimedOut, why));
         }
         let is_over =
-            |it: &mut Fuse<Dismissal>| it.is_terminated() || it.poll_unpin(context).is_ready();
-        if self.dismissal.as_mut().is_some_and(is_over) {
+            |it: &mut Fuse<Revocation>| it.is_terminated() || it.poll_unpin(context).is_ready();
+        if self.revocation.as_mut().is_some_and(is_over) {
             let why = "the certificate of the client is refused";
             return Err(io::Error::new(io::ErrorKind::PermissionDenied, why));
         }
@@ -374,18 +262,16 @@ impl Connection {
     }
 
     fn note(&mut self, is_asked: bool) {
-        self.place.0.lock().is_asked = is_asked;
+        self.standing.0.lock().is_asked = is_asked;
         self.active = Instant::now();
     }
 
     fn has_idled(&self) -> bool {
-        let taken = self.place.0.lock();
-        let places = taken.permit.as_ref().map(OwnedSemaphorePermit::semaphore);
-        let is_crowded = places.is_some_and(|it| it.available_permits() == 0) && !taken.is_asked;
-        let limit = match taken.kind {
-            Kind::Usual if is_crowded => CROWDED_IDLE_MAX,
-            Kind::Lobby | Kind::Usual | Kind::Watcher => IDLE_MAX,
-            Kind::Extra(_) => WAIT_MAX,
+        let state = self.standing.0.lock();
+        let limit = match &state.held {
+            Held::Usual(slot) if slot.is_crowded() && !state.is_asked => CROWDED_IDLE_MAX,
+            Held::Nothing | Held::Usual(_) | Held::Watcher { .. } => IDLE_MAX,
+            Held::BeyondLimit { .. } => WAIT_MAX,
         };
         self.active.elapsed() >= limit
     }
@@ -415,14 +301,11 @@ impl AsyncRead for Connection {
 
 impl AsyncWrite for Connection {
     fn poll_write(
-        mut self: Pin<&mut Self>,
+        self: Pin<&mut Self>,
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.check_welcome(context)?;
-        let written = ready!(Pin::new(&mut self.stream).poll_write(context, bytes));
-        self.note(false);
-        Poll::Ready(written)
+        self.poll_write_vectored(context, &[io::IoSlice::new(bytes)])
     }
 
     fn poll_write_vectored(
@@ -461,14 +344,14 @@ mod tests {
 
     #[test]
     fn requests_and_watchers_share_too_few_descriptors() {
-        assert_eq!(share_descriptors(65_536, 256, 1024), (256, 1024));
-        assert_eq!(share_descriptors(1024, 100, 1024), (100, 412));
-        assert_eq!(share_descriptors(1024, 5000, 5000), (256, 256));
-        assert_eq!(share_descriptors(1024, 5000, 12), (500, 12));
-        assert_eq!(share_descriptors(100, 256, 1024), (1, 1));
+        assert_eq!(divide_descriptors(65_536, 256, 1024), (256, 1024));
+        assert_eq!(divide_descriptors(1024, 100, 1024), (100, 412));
+        assert_eq!(divide_descriptors(1024, 5000, 5000), (256, 256));
+        assert_eq!(divide_descriptors(1024, 5000, 12), (500, 12));
+        assert_eq!(divide_descriptors(100, 256, 1024), (1, 1));
     }
 
-    /// Idle connections take all places; a later one is served all the same.
+    /// Idle connections take all slots; a later one is served all the same.
     #[tokio::test]
     async fn idle_connections_make_room_for_others() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0")
@@ -476,16 +359,10 @@ mod tests {
             .expect("loopback");
         let address = listener.local_addr().expect("it is bound");
         let router = Router::new().route("/", get(|| async { "here" }));
-        tokio::spawn(async move {
-            axum::serve(
-                Bounded::new(
-                    Entrance::new(listener, Arc::default(), Default::default())?,
-                    UsualPlaces::new(2),
-                ),
-                router,
-            )
-            .await
-        });
+        let account = Arc::<Account>::default();
+        let queue = Queue::new(&account, account.slots(Limit::HttpConnections, 2));
+        let entrance = Entrance::new(listener, account, Default::default()).unwrap();
+        tokio::spawn(axum::serve(Bounded { entrance, queue }, router).into_future());
         let connect = || async { TcpStream::connect(address).await.expect("it listens") };
         let idle = [connect().await, connect().await, connect().await];
         let mut late = connect().await;

@@ -16,7 +16,6 @@ use super::health::{alive, health, ready};
 use super::login::log_in;
 use super::{Endpoint, Site, close};
 use crate::node::gate::nobody;
-use crate::node::lobby::LOGIN_STAY;
 use crate::node::logins::LoginError;
 
 /// Keeps callers without a certificate from the routes. A layer of the routes themselves would run
@@ -41,7 +40,7 @@ async fn gate(
     };
     let response = match owner {
         Some(Ok(_)) => {
-            caller.place.leave_lobby().await;
+            caller.standing.leave_lobby(&site.connections).await;
             return next.run(request).await;
         }
         None | Some(Err(LoginError::AuthOff)) => answer(site, caller, request).await,
@@ -56,7 +55,7 @@ async fn answer(site: Arc<Site>, caller: Caller, request: Request) -> HttpRespon
     }
     let takes_tokens = site.logins.rights().table().is_enabled;
     if takes_tokens && is_login(&request) {
-        caller.place.stay_in_lobby(LOGIN_STAY);
+        caller.standing.stay_in_lobby();
         return log_in(State(site), ConnectInfo(caller), request).await;
     }
     let endpoint = Endpoint::new(site, nobody(), caller);

@@ -1,29 +1,28 @@
 //! Accepts connections from other machines, with TLS.
 //!
-//! Each connection begins in the [lobby](crate::node::lobby). Only a valid certificate of a client,
-//! or a token, gets it one of the places that `limits.http_clients` counts.
+//! Each connection begins in the [`Lobby`]. Only a valid certificate of a client,
+//! or a token, gets it one of the slots that `limits.http_clients` counts.
 
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::serve::Listener;
+use kvd_account::{Listener, Lobby};
 use raft_net::SecureStream;
 use tokio::sync::mpsc;
 
 use super::Site;
-use super::connections::{Connection, Places, UsualPlaces};
+use super::connections::{Connection, Queue};
 use crate::node::audit::Audit;
 use crate::node::entrance::Entrance;
 use crate::node::gate::{Gate, Proof};
 use crate::node::known_problems::KnownProblems;
-use crate::node::lobby::Lobby;
 
 /// Health checkers often speak HTTP/1.0.
 pub(super) const PROTOCOLS: &[&[u8]] = &[b"http/1.1", b"http/1.0"];
 
-/// Clients that wait for a place outside of the lobby, and so leave its seats to probes.
+/// Clients that wait for a slot outside of the lobby, and so leave its seats to probes.
 const WAITING_MAX: usize = 64;
 
 /// How long a connection stays after its certificate was refused. Its requests are told the reason.
@@ -43,26 +42,23 @@ struct Reception {
     gate: Arc<Gate>,
     audit: Arc<Audit>,
     problems: KnownProblems,
-    places: UsualPlaces,
     waiting: mpsc::Sender<Accepted>,
     served: mpsc::Sender<Accepted>,
 }
 
 impl Secured {
-    pub(super) fn new(entrance: Entrance, site: &Site) -> Secured {
+    pub(super) fn new(entrance: Entrance, queue: Queue, site: &Site) -> Secured {
         let address = entrance.address;
         let (served, accepted) = mpsc::channel(1);
         let (waiting, clients) = mpsc::channel(WAITING_MAX);
-        let places = Places::new(site.connections.clone());
         let reception = Reception {
             gate: site.gate.clone(),
             audit: site.asker.connector.audit.clone(),
             problems: KnownProblems::default(),
-            places: places.usual.clone(),
             waiting,
             served: served.clone(),
         };
-        tokio::spawn(place_all(clients, places, served));
+        tokio::spawn(admit_all(clients, queue, served));
         tokio::spawn(reception.accept_all(entrance));
         Secured { address, accepted }
     }
@@ -70,17 +66,12 @@ impl Secured {
 
 impl Reception {
     async fn accept_all(self, mut entrance: Entrance) {
-        let lobby = Lobby::new();
+        let lobby = Lobby::default();
         loop {
             let (stream, remote, presence) = entrance.accept().await;
             let seat = lobby.enter(remote.ip()).await;
-            let connection = Connection::in_lobby(
-                stream,
-                seat,
-                self.places.clone(),
-                &entrance.account,
-                presence,
-            );
+            let holder = entrance.account.connect(Listener::Lobby);
+            let connection = Connection::new(stream, Some(seat), holder, presence);
             tokio::spawn(self.clone().receive(connection, remote));
         }
     }
@@ -103,11 +94,11 @@ impl Reception {
             return;
         };
         let gate = self.gate.clone();
-        let dismissed = async move {
+        let revoked = async move {
             gate.end_of(&visitor).await;
             tokio::time::sleep(LAST_WORDS).await;
         };
-        stream.get_mut().end_with(Box::pin(dismissed));
+        stream.get_mut().end_with(Box::pin(revoked));
         tokio::select! {
             biased;
             Ok(room) = self.waiting.reserve() => {
@@ -129,7 +120,7 @@ impl Reception {
     }
 }
 
-impl Listener for Secured {
+impl axum::serve::Listener for Secured {
     type Io = SecureStream<Connection>;
     type Addr = SocketAddr;
 
@@ -146,14 +137,14 @@ impl Listener for Secured {
     }
 }
 
-/// Gives the waiting clients their places, in the order of their arrival.
-async fn place_all(
+/// Gives the waiting clients their slots, in the order of their arrival.
+async fn admit_all(
     mut clients: mpsc::Receiver<Accepted>,
-    mut places: Places,
+    mut queue: Queue,
     served: mpsc::Sender<Accepted>,
 ) {
     while let Some((mut stream, remote)) = clients.recv().await {
-        stream.get_mut().take(places.find().await);
+        queue.admit(stream.get_mut()).await;
         if served.send((stream, remote)).await.is_err() {
             return;
         }

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::os::fd::AsFd as _;
 use std::time::Duration;
 
+use kvd_account::Lobby;
 use raft_net::{Credentials, SecureStream};
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite};
 use tokio::io::{AsyncWriteExt as _, BufReader};
@@ -16,7 +17,6 @@ use super::{BACKLOG, not_opened};
 use crate::config::Config;
 use crate::exit::Failure;
 use crate::node::entrance::bind;
-use crate::node::lobby::Lobby;
 
 /// The longest head of a request that is read.
 const HEAD_BYTES_MAX: u64 = 16 << 10;
@@ -59,10 +59,10 @@ impl WaitingPort {
 }
 
 async fn accept_all(mut listener: TcpListener, credentials: Option<Credentials>) {
-    let lobby = Lobby::new();
+    let lobby = Lobby::default();
     loop {
         let (stream, remote) = axum::serve::Listener::accept(&mut listener).await;
-        let mut seat = lobby.enter(remote.ip().to_canonical()).await;
+        let seat = lobby.enter(remote.ip().to_canonical()).await;
         let credentials = credentials.clone();
         let serve = async move {
             match &credentials {
@@ -77,7 +77,7 @@ async fn accept_all(mut listener: TcpListener, credentials: Option<Credentials>)
                 served = serve => if let Err(error) = served {
                     tracing::debug!(%remote, %error, "probe not answered");
                 },
-                () = seat.lost() => {}
+                () = seat => {}
             }
         });
     }

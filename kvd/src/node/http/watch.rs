@@ -22,6 +22,7 @@ use self::events::Events;
 use super::authors::Authors;
 use super::caller::Proofs;
 use super::conditions::{Parsed, flag, number, parameters, unknown};
+use super::connections::Held;
 use super::{Endpoint, TIMEOUT_MS, bad_request, refused, status_code};
 
 const EVENT_STREAM: &str = "text/event-stream";
@@ -86,12 +87,9 @@ pub(super) async fn watch(
     let accepted = headers.get(header::ACCEPT).and_then(|it| it.to_str().ok());
     let is_event_source = accepted.is_some_and(|it| it.contains(EVENT_STREAM));
     let events = Events::new(options.shows_previous, is_event_source);
-    if let Err(refusal) = proofs
-        .caller
-        .place
-        .become_watcher(principal.borrowed(), &endpoint.site.watchers)
-    {
-        return not_begun(Response::Refused(refusal), &events);
+    match endpoint.site.watchers.take(principal.borrowed(), None) {
+        Ok(_slot) => proofs.caller.standing.hold(Held::Watcher { _slot }),
+        Err(refusal) => return not_begun(Response::Refused(refusal), &events),
     }
     let from = match first_revision(&endpoint, &options).await {
         Ok(from) => from,
@@ -197,6 +195,7 @@ async fn next_part(
         None => tokio::select! {
             biased;
             () = endpoint.site.farewell.reached(Phase::Leaving) => Err(Response::Refused(Refusal::Stopping)),
+            why = endpoint.holder.dismissed() => Err(Response::Refused(why)),
             answer = endpoint.changes(query, watcher.shows_authors, WAIT_MS) => answer,
         },
     };

@@ -9,11 +9,12 @@ use raft_net::Lane;
 
 use super::identity_file::IdentityFile;
 use super::knocks::Knocks;
-use super::refusals::RefusalsFile;
 use crate::exit::Failure;
+use crate::node::hint_file::HintFile;
 use crate::node::shared::Shared;
 use kvd_core::driver::{Input, Note};
 use kvd_core::peers::admission::Action;
+use kvd_core::peers::lineage::Lacks;
 use kvd_core::peers::wire::lineage::LineageMessage;
 use kvd_core::peers::wire::peer;
 use kvd_core::peers::wire::peer::PeerMessage;
@@ -21,13 +22,14 @@ use kvd_core::peers::wire::peer::PeerMessage;
 /// Stores and carries out what the admission decides.
 pub(crate) struct Gate {
     pub(crate) file: Arc<IdentityFile>,
-    refusals: RefusalsFile,
+    /// For `status` after a restart: a refused node has ended, and cannot say why again.
+    refusals: HintFile<Lacks>,
     /// Number of the newest lineage that was passed to the identity file.
     storing: u64,
 }
 
 impl Gate {
-    pub(crate) fn new(file: IdentityFile, refusals: RefusalsFile) -> Gate {
+    pub(crate) fn new(file: IdentityFile, refusals: HintFile<Lacks>) -> Gate {
         Gate {
             file: Arc::new(file),
             refusals,

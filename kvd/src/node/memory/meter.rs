@@ -40,7 +40,7 @@ impl From<fn()> for Allocator {
 pub(super) struct Meter {
     /// Only a node that has its process to itself has one.
     pub(super) allocator: Option<Allocator>,
-    /// `memory.stat` of the control group that sets the budget.
+    /// `memory.stat` of the control group.
     pub(super) statistics: Option<PathBuf>,
     socket_bytes: u64,
     /// The turnover when a return of memory was last due.

@@ -55,6 +55,7 @@ struct Counted {
     memory: MemoryStatus,
     backups: BackupState,
     refusals: Arc<AtomicU64>,
+    turned_away: u64,
     first_client_end: Option<SystemTime>,
     traffic: Traffic,
 }
@@ -110,6 +111,10 @@ impl Metrics {
 
     pub(crate) fn note_memory(&self, memory: MemoryStatus) {
         self.0.lock().memory = memory;
+    }
+
+    pub(crate) fn note_turned_away(&self, count: u64) {
+        self.0.lock().turned_away = count;
     }
 
     pub(crate) fn refusals(&self) -> Arc<AtomicU64> {
@@ -339,6 +344,9 @@ impl Scrape {
         let name = "kvd_tls_client_cert_expiry_timestamp";
         let help = "Unix time when the first certificate of a client expires; 0 if none is known";
         gauge(encoder, name, help, Some(&Unit::Seconds), end_s)?;
+        let help = "Clients without memory or a connection slot";
+        let count = self.counted.turned_away;
+        counter(encoder, "kvd_clients_turned_away", help, None, count)?;
         let help = "Connections, logins and requests that were refused for their certificate, password or rights";
         counter(
             encoder,

@@ -7,6 +7,7 @@ mod cases;
 mod check;
 mod machines;
 mod newcomers;
+mod overload;
 mod seeds;
 mod upgrades;
 mod why;

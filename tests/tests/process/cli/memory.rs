@@ -58,6 +58,21 @@ fn status_and_refusals_name_the_member_with_the_smallest_budget() {
 }
 
 #[test]
+fn budget_of_an_absent_member_counts_after_all_others_have_restarted() {
+    let mut cluster = small_cluster(3);
+    for node in &cluster.nodes[..2] {
+        eventually("the budget to be stored", || {
+            let file = std::fs::read(node.data_dir().join("budgets")).unwrap_or_default();
+            kvd_api::codec::decode::<Vec<(u64, u64)>>(1, &file).is_ok_and(|it| it.len() == 2)
+        });
+    }
+    cluster.nodes.iter_mut().for_each(|node| node.kill());
+    cluster.nodes[..2].iter_mut().for_each(|node| node.start());
+    let refusal = fill(&cluster, 1_000_000).stderr;
+    assert!(refusal.contains("a budget of 64 MiB"), "{refusal}");
+}
+
+#[test]
 fn bench_writes_nothing_if_its_keys_do_not_fit() {
     let cluster = small_cluster(1);
     let ran = cluster

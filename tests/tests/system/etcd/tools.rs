@@ -20,7 +20,7 @@ pub(super) fn install_with_pip(name: &str) -> Result<(), Missing> {
 }
 
 /// Builds a program of `tests/go` unless it is current, and returns its path.
-pub(super) fn build_with_go(name: &str) -> Result<PathBuf, Missing> {
+pub(crate) fn build_with_go(name: &str) -> Result<PathBuf, Missing> {
     need_programs(&["go"])?;
     run_build(build_tool(GO_BUILDER).arg(directory("bin")).arg(name));
     Ok(directory("bin").join(name))

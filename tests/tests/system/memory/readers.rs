@@ -4,7 +4,8 @@ use std::io::Read as _;
 use std::time::Duration;
 
 use kvd::kv::command::Op;
-use kvd_tests::{Background, Cluster, RawClient};
+use kvd_tests::etcd_calls::metric;
+use kvd_tests::{Background, Cluster, RawClient, eventually};
 
 use super::MIB;
 use super::crowd::{ALL, Api, Crowd, Crowds, Job, Pace};
@@ -68,6 +69,22 @@ fn many_readers_of_a_large_value_do_not_get_the_node_killed() {
         });
         rig.kvctl("status");
         rig.assert_alive();
+    });
+}
+
+#[test]
+fn slow_readers_of_one_value_leave_room_for_other_answers() {
+    with_groups(|| {
+        let rig = Rig::single(256);
+        let crowds = Crowds::prepare(&rig);
+        let readers = Crowd {
+            has_large_values: true,
+            ..Crowd::new(90, Pace::Slow, Api::Grpc, Job::Get)
+        };
+        crowds.send(&rig, readers);
+        eventually("all to read", || crowds.received_mib() >= 6);
+        let charged = metric(&rig.cluster, "kvd_memory_clients_bytes") as usize / MIB;
+        assert!((4..10).contains(&charged), "{charged} MiB");
     });
 }
 

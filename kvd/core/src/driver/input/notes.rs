@@ -35,6 +35,10 @@ impl Driver {
             Note::AnswerRoom(bytes) => replica.readers.room = bytes,
             Note::EndViews(before) => self.reads.views.end_before(before),
             Note::Repack => _ = replica.memory.repacking.get_or_insert_default(),
+            Note::ShortenHistory(bytes) => {
+                memory::shorten_history(bytes, &mut self.writes, replica)
+            }
+            Note::LastBudget(member, bytes) => replica.memory.recall(member, bytes),
             Note::Outgrown => replica.memory.is_outgrown = true,
             Note::OtherWatchers(count) => self.watches.others = count,
             Note::Leaving => replica.is_leaving = true,

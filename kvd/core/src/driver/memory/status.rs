@@ -25,7 +25,8 @@ impl Budgets<'_> {
         status.machine_bytes = sizes.machines;
         status.session_bytes = store.session_bytes();
         status.history_bytes = store.history_bytes();
-        status.client_bytes = usage.client_bytes;
+        // Charges are upper estimates.
+        status.client_bytes = usage.client_bytes.min(usage.used_bytes);
         status.used_bytes = usage.used_bytes;
         status
     }

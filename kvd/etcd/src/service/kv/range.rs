@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use kvd_account::{Charge, Holder, Kind};
+use kvd_account::{Charge, Holder, Kind, TimeSlice};
 use kvd_etcd_proto::{
     Error, KeyValue, RangeRequest, RangeResponse, RangeStreamResponse, SortOrder, SortTarget,
 };
@@ -19,11 +19,10 @@ use tonic::Status;
 use super::selection::Selection;
 use super::translate;
 use crate::call::Call;
-use crate::pace::Pace;
 use crate::service::keys::{self, key_value};
-use crate::wire::{List, Out, SHORT_BYTES, Sink, take_place};
+use crate::wire::{List, Out, SHORT_BYTES, Sink, take_slot};
 
-/// A sort of more keys than this needs one of the places for large sorts.
+/// A sort of more keys than this needs one of the slots for large sorts.
 const SMALL_SORT_MAX: u64 = 4_096;
 
 /// The most keys that a sort holds at a time.
@@ -63,8 +62,10 @@ pub(crate) async fn range_stream(
         ));
     }
     let _view = sink.holder.keep_view();
-    let mut pace = Pace::new();
-    let count = selection.count(&call.shared.counts, &mut pace).await?;
+    let mut time_slice = TimeSlice::begin();
+    let count = selection
+        .count(&call.shared.counts, &mut time_slice)
+        .await?;
     let wanted = if request.count_only {
         0
     } else {
@@ -73,7 +74,7 @@ pub(crate) async fn range_stream(
     let selected = Selected::new(call, selection, &request, count);
     let (mut sorted, mut last, mut _sorted_bytes) = (Vec::new().into_iter(), None, None);
     let (mut cursor, mut part, mut bytes) = (
-        selected.selection.cursor(&mut pace).await?,
+        selected.selection.cursor(&mut time_slice).await?,
         RangeResponse::default(),
         0,
     );
@@ -84,7 +85,7 @@ pub(crate) async fn range_stream(
         }
         if options.is_sorted() && sorted.len() == 0 {
             let (batch, ..) = selected
-                .next_batch(last, left.min(SMALL_SORT_MAX), &mut pace)
+                .next_batch(last, left.min(SMALL_SORT_MAX), &mut time_slice)
                 .await?;
             _sorted_bytes = Some(sink.holder.charge(Kind::Request, size_of_val(&batch[..])));
             sorted = batch.into_iter();
@@ -92,7 +93,7 @@ pub(crate) async fn range_stream(
         last = if options.is_sorted() {
             sorted.next()
         } else {
-            cursor.next(&mut pace).await
+            cursor.next(&mut time_slice).await
         };
         let shown = options.show(last.ok_or(Error::Corrupt)?);
         bytes += shown.encoded_len().max(size_of::<KeyValue>());
@@ -117,8 +118,8 @@ async fn send_part(call: &Call, part: RangeResponse, sink: &mut Sink) -> Result<
 pub(super) struct Selected {
     selection: Selection,
     options: Options,
-    /// The places for large sorts, if this is one.
-    places: Option<Arc<Semaphore>>,
+    /// The slots for large sorts, if this is one.
+    slots: Option<Arc<Semaphore>>,
     /// Who holds how much memory while a batch is sorted. It is not the client, which would count as a
     /// slow reader.
     sorter: Option<(Arc<Holder>, usize)>,
@@ -219,14 +220,14 @@ impl Selected {
                 .then(|| (call.shared.node.account().own(), batch_bytes)),
             selection,
             options,
-            places: is_large.then(|| call.shared.large_sorts.clone()),
+            slots: is_large.then(|| call.shared.large_sorts.clone()),
         }
     }
 
     async fn write_in_order(&self, out: &mut Out<'_>) -> Result<bool, Status> {
-        let mut cursor = self.selection.cursor(out.pace).await?;
+        let mut cursor = self.selection.cursor(out.time_slice).await?;
         let mut left = self.options.limit;
-        while let Some(item) = cursor.next(out.pace).await {
+        while let Some(item) = cursor.next(out.time_slice).await {
             if !self.options.passes(&item) {
                 continue;
             }
@@ -245,14 +246,14 @@ impl Selected {
         let (mut left, mut last) = (self.options.limit, None);
         loop {
             let (batch, has_more, sorting) = self
-                .next_batch(last, left.min(BATCH_KEYS), out.pace)
+                .next_batch(last, left.min(BATCH_KEYS), out.time_slice)
                 .await?;
             let _sorting = sorting.filter(|_| !out.charge_batch(size_of_val(&batch[..])));
             left -= batch.len() as u64;
             last = batch.last().copied();
             for item in batch {
                 out.push(&self.options.show(item)).await?;
-                out.pace.step().await;
+                out.time_slice.step().await;
             }
             out.charge_batch(0);
             if !has_more || left == 0 {
@@ -267,22 +268,22 @@ impl Selected {
         &'a self,
         last: Option<Item<'a>>,
         count: u64,
-        pace: &mut Pace,
+        time_slice: &mut TimeSlice,
     ) -> Result<(Vec<Item<'a>>, bool, Option<Charge>), Status> {
-        let _place = match &self.places {
-            Some(places) => Some(take_place(places).await?),
+        let _slot = match &self.slots {
+            Some(slots) => Some(take_slot(slots).await?),
             None => None,
         };
         let charge = match &self.sorter {
             Some((holder, bytes)) => Some(holder.reserve(*bytes).await),
             None => None,
         };
-        let (options, mut cursor) = (&self.options, self.selection.cursor(pace).await?);
+        let (options, mut cursor) = (&self.options, self.selection.cursor(time_slice).await?);
         let position = |item: &Item<'a>| (options.rank(item), item.key);
         let after = last.as_ref().map(position);
         let (mut sorted, mut has_more) = (BTreeMap::new(), false);
         for _ in 0..options.sorted_max() {
-            let Some(item) = cursor.next(pace).await else {
+            let Some(item) = cursor.next(time_slice).await else {
                 break;
             };
             if options.passes(&item) && Some(position(&item)) > after {

@@ -88,7 +88,7 @@ impl<'a> Report<'a> {
             (selection.revision, selection.written) = (request.revision.cast_unsigned(), None);
         }
         let counts = &self.call.shared.counts;
-        let count = selection.count(counts, &mut self.lister.pace).await?;
+        let count = selection.count(counts, &mut self.lister.time_slice).await?;
         let mut head = RangeResponse {
             header: self.header(is_whole),
             count: count.cast_signed(),

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::vec::IntoIter;
 
 use futures_util::future::BoxFuture;
+use kvd_account::TimeSlice;
 use kvd_api::span::Span;
 use kvd_store::history::{Item, Visits};
 use kvd_store::view::View;
 use tonic::Status;
 
 use crate::counts::Counts;
-use crate::pace::Pace;
 use crate::refusals::of_lost_revision;
 use crate::service::keys::key_value;
 use crate::wire::{List, Out};
@@ -59,19 +59,25 @@ pub(super) struct Cursor<'a> {
 }
 
 impl Selection {
-    pub(super) async fn count(&self, counts: &Counts, pace: &mut Pace) -> Result<u64, Status> {
+    pub(super) async fn count(
+        &self,
+        counts: &Counts,
+        time_slice: &mut TimeSlice,
+    ) -> Result<u64, Status> {
         if self.written.is_none() {
             let store = &self.view.store;
-            return counts.count(store, &self.span, self.revision, pace).await;
+            return counts
+                .count(store, &self.span, self.revision, time_slice)
+                .await;
         }
-        let (mut cursor, mut count) = (self.cursor(pace).await?, 0);
-        while cursor.next(pace).await.is_some() {
+        let (mut cursor, mut count) = (self.cursor(time_slice).await?, 0);
+        while cursor.next(time_slice).await.is_some() {
             count += 1;
         }
         Ok(count)
     }
 
-    pub(super) async fn cursor(&self, pace: &mut Pace) -> Result<Cursor<'_>, Status> {
+    pub(super) async fn cursor(&self, time_slice: &mut TimeSlice) -> Result<Cursor<'_>, Status> {
         let store = &self.view.store;
         let (mut put, mut deleted) = (Vec::new(), Vec::new());
         let mut written = self.written.as_deref();
@@ -83,7 +89,7 @@ impl Selection {
                 put.extend(after.map_err(of_lost_revision)?.flatten());
             }
             written = step.earlier.as_deref();
-            pace.step().await;
+            time_slice.step().await;
         }
         put.sort_unstable_by_key(|item: &Item<'_>| item.key);
         let before = store.visit_items(&self.span, self.revision);
@@ -96,9 +102,9 @@ impl Selection {
 }
 
 impl<'a> Cursor<'a> {
-    pub(super) async fn next(&mut self, pace: &mut Pace) -> Option<Item<'a>> {
+    pub(super) async fn next(&mut self, time_slice: &mut TimeSlice) -> Option<Item<'a>> {
         loop {
-            pace.step().await;
+            time_slice.step().await;
             let Some(visit) = self.before.peek().copied() else {
                 return self.put.next();
             };
@@ -117,8 +123,8 @@ impl<'a> Cursor<'a> {
 impl List for Selection {
     fn write<'a>(&'a self, out: &'a mut Out<'_>) -> BoxFuture<'a, Result<bool, Status>> {
         Box::pin(async move {
-            let mut cursor = self.cursor(out.pace).await?;
-            while let Some(item) = cursor.next(out.pace).await {
+            let mut cursor = self.cursor(out.time_slice).await?;
+            while let Some(item) = cursor.next(out.time_slice).await {
                 out.push(&key_value(item)).await?;
             }
             Ok(false)

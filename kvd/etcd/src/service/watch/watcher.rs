@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use kvd_account::Charge;
+use kvd_account::{Charge, TimeSlice};
 use kvd_api::limits::CommandLimits;
 use kvd_api::span::Span;
 use kvd_etcd_proto::{Event, EventType, FilterType, KeyValue, WatchCreateRequest, WatchResponse};
@@ -18,7 +18,6 @@ use tonic::{Code, Status};
 use super::reason;
 use super::recent::Asked;
 use crate::call::Call;
-use crate::pace::Pace;
 use crate::refusals::of_lost_revision;
 use crate::service::keys::{self, key_value};
 use crate::wire::{Field, List, Out, Sink};
@@ -270,10 +269,10 @@ impl Events {
     /// Keeps the revisions of the next message, and returns about its size; `None` if there is no
     /// event. A large revision gets a message of its own.
     async fn shorten_to_message(&mut self) -> Result<Option<usize>, Status> {
-        let (mut pace, mut first, mut bytes) = (Pace::new(), None, 0);
+        let (mut time_slice, mut first, mut bytes) = (TimeSlice::begin(), None, 0);
         let mut last = *self.revisions.end();
         for (revision, event) in self.visits()? {
-            pace.step().await;
+            time_slice.step().await;
             let Some(event) = event else { continue };
             let size = event.encoded_len();
             if revision > *first.get_or_insert(revision) && bytes + size > MESSAGE_BYTES {
@@ -292,12 +291,12 @@ impl Events {
         mut part: WatchResponse,
         sink: &mut Sink,
     ) -> Result<(), Status> {
-        let (mut pace, mut bytes) = (Pace::new(), 0);
+        let (mut time_slice, mut bytes) = (TimeSlice::begin(), 0);
         let _view = sink.holder.keep_view();
         sink.flush().await?;
         part.fragment = true;
         for (_, event) in self.visits()? {
-            pace.step().await;
+            time_slice.step().await;
             let Some(event) = event else { continue };
             // An event needs a few bytes to announce itself, and a short one more than that in memory.
             let size = (event.encoded_len() + 4).max(size_of::<Event>());
@@ -323,7 +322,7 @@ impl List for Events {
                 if let Some(event) = event {
                     out.push(&event).await?;
                 }
-                out.pace.step().await;
+                out.time_slice.step().await;
             }
             Ok(false)
         })

@@ -19,6 +19,7 @@ const SHORT_GRACE: Duration = Duration::from_millis(100);
 const CROWD: usize = SEATS / 2;
 
 /// The connections in the lobby. Each has a `T`, which is dropped when it is displaced.
+#[derive(Debug)]
 pub(crate) struct Guests<T> {
     /// By number, and so the oldest first.
     seated: BTreeMap<u64, Guest<T>>,
@@ -27,6 +28,7 @@ pub(crate) struct Guests<T> {
     strangers: usize,
 }
 
+#[derive(Debug)]
 struct Guest<T> {
     from: IpAddr,
     arrived: Instant,

@@ -1,4 +1,4 @@
-//! Divides long work into slices, so that the other calls on the thread go on.
+//! Divides long work into slices, so that heartbeats and other calls on the thread go on.
 //!
 //! Yielding alone is not enough: a short call would wait for one slice of every long one, at each
 //! of its steps. So all long work shares one slice, and queues for the next.
@@ -18,49 +18,53 @@ const STEPS_PER_LOOK: u32 = 64;
 thread_local! {
     /// The part of the present slice that is used.
     static USED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
-    /// The queue for the next slice. The lock is fair.
-    static QUEUE: Arc<Mutex<()>> = Arc::default();
+    /// When the present slice began. The lock is the queue for the next one, and is fair.
+    static QUEUE: Arc<Mutex<Option<Instant>>> = Arc::default();
 }
 
 /// Counts the steps of one piece of work.
 #[derive(Debug)]
-pub(crate) struct Pace {
+pub struct TimeSlice {
     looked_at: Instant,
     steps: u32,
 }
 
-impl Pace {
-    pub(crate) fn new() -> Pace {
-        Pace {
+impl TimeSlice {
+    /// Begins a piece of work.
+    pub fn begin() -> TimeSlice {
+        TimeSlice {
             looked_at: Instant::now(),
             steps: 0,
         }
     }
 
     /// Counts a step, and lets other tasks run if the slice is over.
-    pub(crate) async fn step(&mut self) {
+    pub async fn step(&mut self) {
         self.steps += 1;
         if self.steps == STEPS_PER_LOOK {
             self.long_step().await;
         }
     }
 
-    /// As [`Pace::step`], after work that may have taken a whole slice.
-    pub(crate) async fn long_step(&mut self) {
+    /// As [`TimeSlice::step`], after work that may have taken a whole slice.
+    pub async fn long_step(&mut self) {
         USED.set(USED.get() + self.looked_at.elapsed());
         if USED.get() >= SLICE {
             // Boxed, because the state of every call would otherwise have room for the queue.
-            Box::pin(next_slice()).await;
+            Box::pin(TimeSlice::wait()).await;
         }
-        *self = Pace::new();
+        *self = TimeSlice::begin();
     }
-}
 
-/// Waits for a slice. Work that cannot be divided calls it first.
-pub(crate) async fn next_slice() {
-    let _first = QUEUE.with(Arc::clone).lock_owned().await;
-    tokio::task::yield_now().await;
-    USED.set(Duration::ZERO);
+    /// Waits for a slice with time left. Work that cannot be divided calls it first.
+    pub async fn wait() {
+        let mut begun = QUEUE.with(Arc::clone).lock_owned().await;
+        if begun.is_none_or(|it| it.elapsed() >= SLICE) {
+            tokio::task::yield_now().await;
+            *begun = Some(Instant::now());
+        }
+        USED.set(Duration::ZERO);
+    }
 }
 
 #[cfg(test)]
@@ -75,10 +79,10 @@ mod tests {
         for _ in 0..50 {
             let slices = slices.clone();
             tokio::spawn(async move {
-                let mut pace = Pace::new();
+                let mut time_slice = TimeSlice::begin();
                 loop {
                     std::thread::sleep(SLICE);
-                    pace.long_step().await;
+                    time_slice.long_step().await;
                     slices.fetch_add(1, Ordering::Relaxed);
                 }
             });

@@ -1,0 +1,80 @@
+//! Admits connections, also when there is no room for them.
+
+use std::sync::{Arc, Weak};
+
+use crate::{Account, Holder, Kind};
+
+/// Connections that each listener serves although there is no room, so that probes and `status` get
+/// through. As many may be on their way out.
+pub(crate) const SURPLUS_MAX: usize = 32;
+
+/// The way in which a connection has come. A crowd at one listener displaces nobody at another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Listener {
+    /// kvd's protocol over the network.
+    Quic,
+    /// kvd's protocol over the Unix socket.
+    Socket,
+    /// The HTTP endpoint.
+    Http,
+    /// The etcd API.
+    Etcd,
+    /// One of the last two, without a certificate that they ask for.
+    Lobby,
+}
+
+/// The connections that one listener has opened without room, oldest first.
+pub(crate) type Surplus = Vec<Weak<Holder>>;
+
+impl Listener {
+    /// The memory of a connection, with its buffers.
+    pub fn connection_bytes(self) -> usize {
+        match self {
+            Listener::Quic | Listener::Socket => 96 << 10,
+            Listener::Http | Listener::Etcd | Listener::Lobby => 48 << 10,
+        }
+    }
+}
+
+impl Account {
+    /// Opens a holder for a connection.
+    pub fn connect(self: &Arc<Account>, listener: Listener) -> Arc<Holder> {
+        let holder = self.register(Holder::new(self.clone(), None));
+        holder.enter(listener);
+        holder
+    }
+}
+
+impl Holder {
+    /// Counts this connection at a listener, as if it had just come. Without room it dismisses the
+    /// oldest such one, and never an earlier client.
+    pub fn enter(self: &Arc<Holder>, listener: Listener) {
+        self.subtract(Kind::Connection, self.held(Kind::Connection));
+        let has_room = self.account.room(Kind::Connection) > 0;
+        self.add(Kind::Connection, listener.connection_bytes());
+        *self.listener.lock() = Some(listener);
+        let mut all = self.account.surplus.lock();
+        if has_room {
+            // Then the earlier ones have room too.
+            return all.clear();
+        }
+        let surplus = all.entry(listener).or_default();
+        let is_here = |it: &Arc<Holder>| it.listener() == Some(listener) && !it.is_ended();
+        let earlier = surplus.iter().filter_map(Weak::upgrade).filter(is_here);
+        let present = Vec::from_iter(earlier.chain([self.clone()]));
+        *surplus = present.iter().map(Arc::downgrade).collect();
+        let (leaving, served): (Vec<_>, Vec<_>) = present.iter().partition(|it| it.is_dismissed());
+        if served.len() > SURPLUS_MAX {
+            served[0].dismiss();
+        }
+        if leaving.len() >= SURPLUS_MAX {
+            // A call that has begun should get its answer.
+            let idle = leaving.iter().find(|it| it.held(Kind::Request) < 1 << 10);
+            idle.unwrap_or(&leaving[0]).end();
+        }
+    }
+
+    pub(crate) fn listener(&self) -> Option<Listener> {
+        *self.listener.lock()
+    }
+}
