@@ -14,6 +14,9 @@ pub(crate) const SLOW_MS: u64 = 500;
 /// The same for a stream whose connection makes progress: other streams may have had their turn.
 const STREAM_SLOW_MS: u64 = 4 * SLOW_MS;
 
+/// About a thousand watchers.
+const MANY_WATCHERS_BYTES: usize = 1 << 20;
+
 impl Account {
     /// Ends slow readers, the largest first, until half of the room for answers is free.
     pub fn end_slow_readers(&self) {
@@ -32,9 +35,9 @@ impl Account {
     pub fn dismiss_connections(&self, bytes: usize) {
         let crowded = self.crowded_listener();
         let size = |it: &Holder| {
-            let watchers = it.held(Kind::Watcher);
-            (Some(it.listener()?) == crowded || watchers > ALLOWANCE_BYTES)
-                .then(|| it.held(Kind::Connection) + watchers)
+            let watchers =
+                Some(it.held(Kind::Watcher)).filter(|bytes| *bytes > MANY_WATCHERS_BYTES);
+            watchers.or(it.size_in(crowded))
         };
         self.largest(bytes, size).for_each(|it| it.dismiss());
     }
@@ -46,8 +49,7 @@ impl Account {
         let size = |it: &Holder| {
             let kinds = [Kind::Watcher, Kind::Request, Kind::Answer];
             let is_large = kinds.iter().any(|kind| it.held(*kind) > ALLOWANCE_BYTES);
-            let is_in_crowd = crowded.is_some() && it.listener() == crowded;
-            (is_large || is_in_crowd).then(|| it.sums.total())
+            is_large.then(|| it.sums.total()).or(it.size_in(crowded))
         };
         self.largest(bytes, size).for_each(end);
     }
@@ -98,6 +100,7 @@ impl Account {
 }
 
 fn end(holder: Arc<Holder>) {
+    holder.account.note_turned_away();
     match &holder.parent {
         // What a stream has passed to its connection stays there until the client reads.
         Some(connection) if holder.is_ended() => connection.end(),
@@ -106,6 +109,13 @@ fn end(holder: Arc<Holder>) {
 }
 
 impl Holder {
+    /// All connections of a crowd count as equal, so that the earlier ones stay.
+    fn size_in(&self, crowded: Option<Listener>) -> Option<usize> {
+        crowded
+            .filter(|_| self.listener() == crowded)
+            .map(Listener::connection_bytes)
+    }
+
     /// Its unread answers, unless they are short.
     fn unread(&self) -> Option<usize> {
         Some(self.held(Kind::Answer)).filter(|bytes| *bytes > ALLOWANCE_BYTES / 8)

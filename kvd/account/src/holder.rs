@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 
 use kvd_api::cause::Limit;
 use kvd_api::protocol::Refusal;
@@ -18,6 +18,9 @@ const PROGRESS_BYTES: usize = 64 << 10;
 /// The first bytes of a stream do not queue behind longer answers.
 const SHORT_STREAM_BYTES: usize = 256 << 10;
 
+/// The part of its allowance that even a late connection always has.
+const ASSURED_BYTES: usize = 2 << 10;
+
 const NO_VIEW: u64 = u64::MAX;
 
 /// Somebody who holds memory. Its owner must drop all charges when it is [ended](Holder::ended).
@@ -27,6 +30,8 @@ pub struct Holder {
     pub(crate) account: Arc<Account>,
     /// `None` unless it is a connection.
     pub(crate) listener: Mutex<Option<Listener>>,
+    /// It came after many others. Such connections could not all use their allowances at once.
+    pub(crate) is_late: AtomicBool,
     /// The connection of a stream.
     pub(crate) parent: Option<Arc<Holder>>,
     pub(crate) sums: Sums,
@@ -57,6 +62,7 @@ impl Holder {
             id: account.last_id.fetch_add(1, Relaxed),
             account,
             listener: Mutex::default(),
+            is_late: AtomicBool::default(),
             parent,
             sums: Sums::default(),
             progress_ms: AtomicU64::default(),
@@ -87,10 +93,11 @@ impl Holder {
     /// Whether it may take this many bytes. Any room is enough, so that nothing is too large ever
     /// to be served.
     pub fn may_take(&self, kind: Kind, bytes: usize) -> bool {
+        let wanted = self.held(kind) + bytes;
+        let is_assured = wanted <= ASSURED_BYTES || !self.is_late.load(Relaxed);
         // A connection can have thousands of streams, so these have no allowance.
-        let is_allowed =
-            self.parent.is_none() && self.held(kind) + bytes <= self.account.allowance();
-        is_allowed || self.account.room(kind) > 0
+        let is_modest = self.parent.is_none() && wanted <= ALLOWANCE_BYTES;
+        is_modest && (is_assured || self.account.has_spare(kind, 2)) || self.account.room(kind) > 0
     }
 
     /// Charges memory, whether there is room or not.
@@ -118,7 +125,7 @@ impl Holder {
     /// Charges memory up to a little beyond the limit of its kind.
     pub fn try_charge_spare(self: &Arc<Holder>, kind: Kind, bytes: usize) -> Option<Charge> {
         self.account
-            .has_spare(kind)
+            .has_spare(kind, 1)
             .then(|| self.charge(kind, bytes))
     }
 
@@ -126,7 +133,7 @@ impl Holder {
     pub async fn reserve(self: &Arc<Holder>, bytes: usize) -> Charge {
         let is_short =
             self.parent.is_some() && self.sent_bytes.load(Relaxed) + bytes <= SHORT_STREAM_BYTES;
-        if is_short && self.account.has_spare(Kind::Answer) {
+        if is_short && self.account.has_spare(Kind::Answer, 1) {
             return self.charge(Kind::Answer, bytes);
         }
         let _first = self.account.queue.lock().await;

@@ -40,12 +40,9 @@ pub use self::time_slice::TimeSlice;
 pub use self::upload::Upload;
 use self::upload::Uploads;
 
-/// What a connection may always take of each kind. So probes, renewals and small reads never wait
-/// for other clients.
+/// What a connection may take of each kind without room. So probes, renewals and small reads do
+/// not wait for other clients.
 pub const ALLOWANCE_BYTES: usize = 64 << 10;
-
-/// The same among thousands of connections, which may all use it at once. One watch fits.
-const ALLOWANCE_BYTES_MIN: usize = 24 << 10;
 
 /// The account of one node. By default it has no limit.
 #[derive(Debug, Default)]
@@ -142,20 +139,14 @@ impl Account {
         (self.budget.0.load(Relaxed) / 64).min(self.limit.0.load(Relaxed) / 4)
     }
 
-    /// The connections share a sixteenth of the budget.
-    fn allowance(&self) -> usize {
-        let connections = self.held(Kind::Connection) / Listener::Etcd.connection_bytes();
-        (self.budget.0.load(Relaxed) / 16 / connections.max(1))
-            .clamp(ALLOWANCE_BYTES_MIN, ALLOWANCE_BYTES)
-    }
-
-    fn has_spare(&self, kind: Kind) -> bool {
-        self.held(kind).saturating_sub(self.reserve()) <= self.limit_of(kind)
+    /// Whether a kind has passed its limit by no more than this many reserves.
+    fn has_spare(&self, kind: Kind, reserves: usize) -> bool {
+        self.held(kind).saturating_sub(reserves * self.reserve()) <= self.limit_of(kind)
     }
 
     /// Whether an answer waits for room, or small answers have taken far more than there was.
     pub fn needs_room(&self) -> bool {
-        self.queue.try_lock().is_err() || !self.has_spare(Kind::Answer)
+        self.queue.try_lock().is_err() || !self.has_spare(Kind::Answer, 1)
     }
 
     /// Whether a holder keeps a view.

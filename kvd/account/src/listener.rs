@@ -1,5 +1,6 @@
 //! Admits connections, also when there is no room for them.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 
 use crate::{Account, Holder, Kind};
@@ -56,7 +57,14 @@ impl Holder {
         let mut all = self.account.surplus.lock();
         if has_room {
             // Then the earlier ones have room too.
-            return all.clear();
+            let has_many =
+                self.account.held(Kind::Connection) > self.account.budget.0.load(Relaxed) / 16;
+            let earlier = std::mem::take(&mut *all).into_values().flatten();
+            for holder in earlier.filter_map(|it| it.upgrade()).chain([self.clone()]) {
+                let is_late = has_many && holder.listener() != Some(Listener::Socket);
+                holder.is_late.store(is_late, Relaxed);
+            }
+            return;
         }
         let surplus = all.entry(listener).or_default();
         let is_here = |it: &Arc<Holder>| it.listener() == Some(listener) && !it.is_ended();

@@ -116,7 +116,7 @@ impl Measurement {
     /// What to do about clients that take more than a node can spare, if there are any.
     fn relief(&self, budget: Budget) -> Option<Action> {
         let wanted = self.used_bytes.saturating_sub(budget.short_bytes()) / 2;
-        let unread = self.answer_bytes.saturating_sub(budget.0 / 16);
+        let unread = self.answer_bytes.saturating_sub(budget.0 / 32);
         // The program and its caches take about a sixteenth.
         let room = budget
             .short_bytes()

@@ -45,8 +45,9 @@ pub(super) struct Memory {
     client_bytes: u64,
     /// How many clients were turned away, and the tick until which `health` reports that.
     turned_away: (u64, u64),
-    /// Whether the memory was exhausted since the last warning, and the holders ended before it.
+    /// What has happened since the last warning, and the holders ended before it.
     was_exhausted: bool,
+    has_cut_history: bool,
     ended_count: u64,
     /// So that an absent member counts after all others have restarted.
     other_budgets: HintFile<u64>,
@@ -75,6 +76,7 @@ impl Memory {
             client_bytes: 0,
             turned_away: (0, 0),
             was_exhausted: false,
+            has_cut_history: false,
             ended_count: 0,
             meter: Meter::default(),
             policy: Policy::default(),
@@ -170,7 +172,10 @@ impl Memory {
                     backups.end_before(before);
                 }
                 Action::EndReaders(bytes) => account.end_readers(bytes as usize),
-                Action::ShortenHistory(bytes) => driver.step(Note::ShortenHistory(bytes).into()),
+                Action::ShortenHistory(bytes) => {
+                    self.has_cut_history = true;
+                    driver.step(Note::ShortenHistory(bytes).into());
+                }
                 Action::DismissConnections(bytes) => account.dismiss_connections(bytes as usize),
                 Action::EndLargest(bytes) => account.end_largest(bytes as usize),
                 Action::Repack => driver.step(Note::Repack.into()),
@@ -223,11 +228,12 @@ impl Memory {
         let writes_held = std::mem::take(&mut self.was_exhausted);
         let [connections_full, watchers_full] =
             [Kind::Connection, Kind::Watcher].map(|kind| self.account.room(kind) == 0);
-        if writes_held || clients_ended > 0 || watchers_full {
+        let history_cut = std::mem::take(&mut self.has_cut_history);
+        if writes_held || history_cut || clients_ended > 0 || watchers_full {
             let (used, parts) = (mebibytes(self.used_bytes), driver.memory_status().parts());
             tracing::warn!(
-                writes_held, clients_ended, connections_full, watchers_full, used, parts,
-                budget = %self.found, "memory is short"
+                writes_held, history_cut, clients_ended, connections_full, watchers_full,
+                used, parts, budget = %self.found, "memory is short"
             );
         }
     }

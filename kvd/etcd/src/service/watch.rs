@@ -32,6 +32,7 @@ const WATCHER_BYTES: usize = 768;
 /// The id in answers that are about no single watcher.
 const NO_WATCHER: i64 = -1;
 
+const ASSURED_WATCHERS: usize = 16;
 const NO_MEMORY: &str = "kvd: the memory budget of this node allows no more watchers";
 
 pub(crate) async fn watch(call: &Call, requests: Incoming, sink: &mut Sink) -> Result<(), Status> {
@@ -198,11 +199,14 @@ impl Stream<'_> {
             let added = allowed.and_then(|()| {
                 watcher.name = self.name_for(&create, &watcher)?;
                 let bytes = WATCHER_BYTES + 2 * (create.key.len() + create.range_end.len());
-                watcher.charge = self.call.holder.try_charge(Kind::Watcher, bytes);
-                if watcher.charge.is_none() {
-                    self.call.holder.account().note_turned_away();
+                let holder = &self.call.holder;
+                // Clients take a refusal as final, so the first watchers of a stream get none.
+                if self.watchers.len() >= ASSURED_WATCHERS && !holder.may_take(Kind::Watcher, bytes)
+                {
+                    holder.account().note_turned_away();
                     return Err(NO_MEMORY.to_owned());
                 }
+                watcher.charge = Some(holder.charge(Kind::Watcher, bytes));
                 self.add(watcher)
             });
             return self.send(self.created(added, present)).await;

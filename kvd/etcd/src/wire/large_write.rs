@@ -6,6 +6,8 @@
 
 use std::sync::Arc;
 
+use kvd_account::{Charge, Kind};
+use kvd_etcd_proto::Error;
 use tokio::sync::OwnedSemaphorePermit;
 use tonic::Status;
 
@@ -20,7 +22,7 @@ pub(super) struct LargeWrite {
     pub(super) received: usize,
     upload: Box<dyn Share>,
     /// Takes the place of the upload, if the write could not wait.
-    unfinished: Option<OwnedSemaphorePermit>,
+    unfinished: Option<(OwnedSemaphorePermit, Charge)>,
 }
 
 impl LargeWrite {
@@ -46,6 +48,18 @@ impl LargeWrite {
         Ok(more)
     }
 
+    /// Takes the memory for bytes that arrive although the write has no room.
+    fn charge(&self, bytes: usize) -> Result<(OwnedSemaphorePermit, Charge), Status> {
+        let holder = &self.bounds.holder;
+        let permit = take_bytes(&self.bounds.all_receiving, bytes).ok();
+        permit
+            .zip(holder.try_charge(Kind::Request, bytes))
+            .ok_or_else(|| {
+                holder.account().note_turned_away();
+                Error::TooManyRequests.into()
+            })
+    }
+
     async fn take_memory(&mut self) -> Result<(), Status> {
         if self.unfinished.is_some() || self.upload.try_take() {
             return Ok(());
@@ -53,10 +67,10 @@ impl LargeWrite {
         let (bounds, call_bytes) = (&self.bounds, self.bounds.windows.call_bytes);
         let unread = u32::try_from(self.bytes).map_or(call_bytes, |it| it.min(call_bytes));
         let Ok(_window) = bounds.held_up.try_acquire_many(unread) else {
-            self.unfinished = Some(take_bytes(&bounds.all_receiving, self.bytes)?);
+            self.unfinished = Some(self.charge(self.bytes)?);
             return Ok(());
         };
-        let _unread = take_bytes(&bounds.all_receiving, unread as usize)?;
+        let _unread = self.charge(unread as usize)?;
         self.upload.take().await;
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use kvd_account::Account;
+use kvd_account::{Account, Kind};
 use kvd_core::driver::Driver;
 use kvd_core::tick::TICK_MS;
 
@@ -64,7 +64,9 @@ impl Meter {
                 .and_then(|it| std::fs::read_to_string(it).ok());
             self.socket_bytes = text.as_deref().and_then(socket_bytes).unwrap_or(0);
         }
-        let others = self.socket_bytes + driver.reserved_bytes();
+        // The kernel takes about 3 KiB for a socket.
+        let in_kernel = self.socket_bytes + account.held(Kind::Connection) as u64 / 16;
+        let others = in_kernel + driver.reserved_bytes();
         let mark = if is_round {
             budget.share().bytes()
         } else {

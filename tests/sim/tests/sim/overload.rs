@@ -18,16 +18,7 @@ const TICKS: u64 = 800;
 
 #[test]
 fn node_keeps_its_budget_and_ordinary_clients_do_not_pay() {
-    check(0..100);
-}
-
-#[test]
-#[ignore = "slow"]
-fn two_thousand_seeds() {
-    check(0..2_000);
-}
-
-fn check(seeds: std::ops::Range<u64>) {
+    let seeds = 0..if test_tier::long() { 2_000 } else { 100 };
     let actions: HashSet<_> = seeds.flat_map(run).map(|it| discriminant(&it)).collect();
     for action in [
         Action::EndSlowReaders,
@@ -74,7 +65,7 @@ fn run(seed: u64) -> Vec<Action> {
             .any(|it| matches!(it, Action::DismissConnections(_)))
         {
             rule(
-                now.answer_bytes <= budget.0 / 16,
+                now.answer_bytes <= budget.0 / 32,
                 "idle clients pay for readers",
             );
             rule(

@@ -11,6 +11,8 @@ use rand::rngs::StdRng;
 use super::TICKS;
 use super::node::Node;
 
+/// A node copies about half a GiB a second into new memory.
+const ANSWERS_PER_TICK: usize = 5;
 const WATCH_BYTES: usize = 20 << 10;
 static VALUE: [u8; 1 << 20] = [0; _];
 
@@ -105,8 +107,16 @@ impl Crowd {
             }
         }
         if !matches!(self.habit, Habit::Watch | Habit::Backup) {
+            let idle = self
+                .clients
+                .iter_mut()
+                .filter(|it| it.unread.is_none() && it.building.is_none());
+            idle.take(ANSWERS_PER_TICK)
+                .for_each(|it| it.ask(self.habit));
             for client in &mut self.clients {
-                client.ask(self.habit, tick);
+                if client.building.take_if(|_| tick % 50 == 9).is_some() {
+                    client.copy();
+                }
                 client.read(self.read_bytes);
             }
         }
@@ -129,18 +139,18 @@ impl Client {
         }
     }
 
-    fn ask(&mut self, habit: Habit, tick: u64) {
+    fn copy(&mut self) {
+        let charge = self.holder.charge(Kind::Answer, VALUE.len());
+        self.unread = Some(charge.attach(&VALUE[..]));
+    }
+
+    fn ask(&mut self, habit: Habit) {
         let (holder, value) = (&self.holder, &VALUE[..]);
-        let copy = || Some(holder.charge(Kind::Answer, value.len()).attach(value));
-        if self.building.take_if(|_| tick % 50 == 9).is_some() {
-            self.unread = copy();
-        }
-        let is_idle = self.unread.is_none() && self.building.is_none();
-        if is_idle && holder.may_take(Kind::Answer, value.len()) {
+        if holder.may_take(Kind::Answer, value.len()) {
             match habit {
                 Habit::ReadJson => self.building = Some(holder.build(value.len())),
                 Habit::ReadShared => self.unread = Some(holder.charge_shared(value.into())),
-                _ => self.unread = copy(),
+                _ => self.copy(),
             }
         }
     }
