@@ -42,13 +42,20 @@ impl Account {
         self.largest(bytes, size).for_each(|it| it.dismiss());
     }
 
-    /// Ends the largest holders, until they add up to `bytes`. A connection within its allowance is
+    /// Ends the largest holders, until they add up to `bytes`. A modest connection is
     /// ended only while there are too many at its listener.
     pub fn end_largest(&self, bytes: usize) {
+        // Ended holders free their memory when their tasks run. Others may grow meanwhile.
+        let leaving = self
+            .all()
+            .into_iter()
+            .filter(|it| it.is_ended() && !it.is_slow());
+        let bytes = bytes.saturating_sub(leaving.map(|it| it.sums.total() / 4).sum());
         let crowded = self.crowded_listener();
         let size = |it: &Holder| {
-            let kinds = [Kind::Watcher, Kind::Request, Kind::Answer];
-            let is_large = kinds.iter().any(|kind| it.held(*kind) > ALLOWANCE_BYTES);
+            let kinds = [Kind::Request, Kind::Answer];
+            let is_large = kinds.iter().any(|kind| it.held(*kind) > ALLOWANCE_BYTES)
+                || it.held(Kind::Watcher) > MANY_WATCHERS_BYTES;
             is_large.then(|| it.sums.total()).or(it.size_in(crowded))
         };
         self.largest(bytes, size).for_each(end);

@@ -49,6 +49,11 @@ impl Account {
 }
 
 impl Slots {
+    /// Their number, taken or not.
+    pub fn count(&self) -> usize {
+        self.count
+    }
+
     /// Waits for a slot, which has no user yet.
     pub async fn wait(&self) -> Slot {
         let permit = self.free.clone().acquire_owned().await;

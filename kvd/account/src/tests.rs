@@ -183,14 +183,16 @@ fn late_crowd_shares_one_allowance_and_goes_before_a_larger_earlier_client() {
     account.set_budget(64 * LIMIT);
     account.tick(64 * LIMIT, 0);
     let all = Vec::from_iter((0..4_000).map(|_| account.connect(Listener::Etcd)));
-    let _watchers = all[0].charge(Kind::Watcher, ALLOWANCE_BYTES);
+    let _watchers = all[0].charge(Kind::Watcher, 4 * ALLOWANCE_BYTES);
     account.tick(account.charged(), 0);
     let call = |it: &Arc<Holder>| it.try_charge(Kind::Request, 20 << 10);
     let _calls = Vec::from_iter(all[1..].iter().map(call));
     assert!(account.held(Kind::Request) < 4 * LIMIT);
     assert!(call(&all[0]).is_some());
     account.dismiss_connections(LIMIT);
-    account.end_largest(LIMIT);
+    // The measurement lags, so it asks again at each tick.
+    (0..100).for_each(|_| account.end_largest(LIMIT));
+    assert!(account.ended_count() < 500);
     assert!(!all[0].is_dismissed() && !all[0].is_ended());
     assert!(all[3_999].is_dismissed() && all[3_999].is_ended());
 }

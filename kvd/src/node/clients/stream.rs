@@ -6,13 +6,12 @@ use std::sync::Arc;
 use kvd_account::{Kind, TimeSlice};
 use kvd_api::auth::Principal;
 use kvd_api::cause::Limit;
-use kvd_api::codec::DecodeError;
 use kvd_api::protocol::{Refusal, RequestFrame, Response, ResponseFrame};
 use raft_net::{FrameError, FrameReceiver, FrameSender};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::in_flight::{InFlight, is_watcher};
-use super::upload::next_request;
+use super::upload::{Ended, next_request};
 use crate::node::inbox::Inbox;
 use crate::node::outlet::{Answers, BATCH_BYTES, WeakOutlet};
 use kvd_core::driver::{ClientId, Input};
@@ -25,19 +24,6 @@ const BURST_BYTES: usize = 256;
 
 /// A stream does not keep the buffer of a longer batch.
 const KEPT_BYTES: usize = 16 << 10;
-
-/// Why a stream is not read any further.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum Ended {
-    #[error("the client has closed it or is gone, or the node stops")]
-    Closed,
-    #[error("a large request did not arrive whole and in time")]
-    Unfinished,
-    #[error(transparent)]
-    Broken(#[from] FrameError),
-    #[error(transparent)]
-    Invalid(#[from] DecodeError),
-}
 
 /// Reads requests until the stream ends. Each one takes a permit, which its answer gives back.
 pub(super) async fn read_requests<R: AsyncRead + Unpin>(

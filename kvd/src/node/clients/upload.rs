@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvd_account::{Account, Upload, attach};
+use kvd_api::codec::DecodeError;
 use kvd_api::protocol::{Request, RequestFrame};
-use raft_net::FrameReceiver;
+use raft_net::{FrameError, FrameReceiver};
 use tokio::io::AsyncRead;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use super::stream::Ended;
 use crate::node::outlet::WeakOutlet;
 
 /// A frame of this length has made the buffer of its connection grow.
@@ -21,6 +21,19 @@ const OWN_BUFFER_BYTES: usize = 64 << 10;
 
 /// The time between two signs of life. Clients leave after 300 ms of silence.
 pub(super) const SIGN_EVERY: Duration = Duration::from_millis(100);
+
+/// Why a stream is not read any further.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Ended {
+    #[error("the client has closed it or is gone, or the node stops")]
+    Closed,
+    #[error("a large request did not arrive whole and in time")]
+    Unfinished,
+    #[error(transparent)]
+    Broken(#[from] FrameError),
+    #[error(transparent)]
+    Invalid(#[from] DecodeError),
+}
 
 /// The next request, and its length.
 pub(super) async fn next_request<R: AsyncRead + Unpin>(

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use kvd_account::{Lobby, Seat, Slot, Slots};
 use kvd_api::auth::Principal;
+use kvd_api::protocol::Refusal;
 use kvd_etcd::{Caller, Server};
 use raft_net::SecureStream;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
@@ -227,8 +228,16 @@ impl Reception {
         user: &Principal,
         loan: Option<u64>,
     ) -> Result<Slot, String> {
-        let slot = self.slots.take(user.borrowed(), loan);
-        slot.map_err(|refusal| refusal.to_string())
+        let explain = |refusal| match refusal {
+            Refusal::Overloaded { what, .. } => format!(
+                "too many {what}; limits.etcd_clients is {}",
+                self.slots.count()
+            ),
+            other => other.to_string(),
+        };
+        self.slots
+            .take(user.borrowed(), loan)
+            .map_err(explain)
             .inspect_err(|why| self.log_refusal(remote, why))
     }
 
