@@ -95,9 +95,9 @@ fn assert_within_account(crowd: Crowd) {
     crowds.send(&rig, crowd);
     rig.endure(2 * A_WHILE);
     rig.kvctl("status");
-    // The node, its data and the whole account take less than this.
+    // Clients may fill the node to 84 MiB. Backpressure must keep it below the critical mark, 106 MiB.
     let peak = rig.peaks_mib()[0];
-    assert!(peak < 85, "{peak} MiB");
+    assert!(peak < 104, "{peak} MiB");
 }
 
 #[test]
