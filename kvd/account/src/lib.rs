@@ -107,7 +107,7 @@ impl Account {
         self.sums.of(kind)
     }
 
-    /// The charges of answers that are not [built](Holder::build) yet, so that no measurement sees them.
+    /// The charges of answers that are not [built](Holder::build) yet. No measurement sees them.
     pub fn building_bytes(&self) -> usize {
         self.building_bytes.load(Relaxed)
     }

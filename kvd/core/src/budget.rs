@@ -97,8 +97,8 @@ impl Budget {
         self.0 / 8
     }
 
-    /// For the large requests that the node reads from its own clients. This leaves room among the
-    /// waiting writes for those that other members forward.
+    /// For the waiting writes while the memory is exhausted. The account gives uploads as much, which
+    /// leaves room for the writes that other members forward.
     pub fn intake_bytes(self) -> u64 {
         self.waiting_bytes() / 4
     }

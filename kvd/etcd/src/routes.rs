@@ -253,8 +253,8 @@ impl Routes {
             let kind = call.charge.lock().kind();
             let (mut sink, response) = wire::stream(encoding, self.bounds.clone(), kind);
             return response.filled_by(async move {
-let holder = sink.holder.clone();
-let is_endless = last_phase(method) == Phase::Closing;
+                let holder = sink.holder.clone();
+                let is_endless = last_phase(method) == Phase::Closing;
                 let ended = {
                     let streamed = pin!(dispatch::stream(method, &call, incoming, &mut sink));
                     let guarded = call.guard(wire::unless_ended(&holder, streamed));

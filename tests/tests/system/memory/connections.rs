@@ -1,4 +1,4 @@
-//! Tests that connections get all free memory, and learn why when there is none.
+//! Tests that a node serves connections until its memory is full, and tells dismissed clients why.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
