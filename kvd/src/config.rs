@@ -73,6 +73,8 @@ pub struct Config {
     pub token_lifetime: Duration,
     /// The HTTP endpoint.
     pub http: HttpConfig,
+    /// `http.metrics_listen`: where anybody gets probes and metrics, without TLS.
+    pub metrics_listen: Option<SocketAddr>,
     /// The listener of the etcd API; `None` turns it off.
     pub etcd: Option<EtcdConfig>,
     /// Scheduled backups; `None` turns them off.

@@ -85,6 +85,7 @@ pub(crate) fn understand(
     let leases = reader.count("limits.leases");
     let token_lifetime = reader.duration("limits.token_lifetime");
     let http = reader.http();
+    let metrics_listen = reader.listen_or_none("http.metrics_listen");
     let etcd = reader.etcd();
     let backup = reader.backup();
     let recorder_bytes = reader.bytes("recorder.max_bytes");
@@ -107,6 +108,7 @@ pub(crate) fn understand(
         leases: leases?,
         token_lifetime: token_lifetime?,
         http: http?,
+        metrics_listen: metrics_listen?,
         etcd: etcd?,
         backup: backup?,
         recorder_bytes: recorder_bytes?,

@@ -126,7 +126,7 @@ const fn required(
 }
 
 /// All keys, in the order of the default file. The keys of one section stand together.
-pub static KEYS: [Key; 51] = [
+pub static KEYS: [Key; 52] = [
     required(
         "cluster",
         "id",
@@ -367,6 +367,13 @@ pub static KEYS: [Key; 51] = [
         Kind::Listen,
         "127.0.0.1:7480",
         "HTTP endpoint; plain on loopback, elsewhere TLS with client certificates; \"\" turns it off",
+    ),
+    key(
+        "http",
+        "metrics_listen",
+        Kind::Listen,
+        "",
+        "only probes and metrics, for anybody and without TLS, once the node has data; \"\" turns it off",
     ),
     key(
         "etcd",

@@ -24,6 +24,7 @@ mod lease;
 mod list;
 mod live;
 mod login;
+pub(super) mod monitoring;
 mod openapi;
 mod page;
 mod probe;
@@ -141,7 +142,7 @@ struct Endpoint {
 pub(super) async fn serve(
     listen: SocketAddr,
     open: Option<std::net::TcpListener>,
-    site: Site,
+    site: Arc<Site>,
 ) -> Result<SocketAddr, Failure> {
     let account = site.asker.connector.account().clone();
     let entrance = open
@@ -151,7 +152,6 @@ pub(super) async fn serve(
     let address = entrance.address;
     let farewell = site.farewell.clone();
     let stopping = async move { farewell.reached(Phase::Closing).await };
-    let site = Arc::new(site);
     // The connection of a watch keeps its slot among the watchers until it is closed.
     let closing = axum::middleware::map_response(|response| async { close(response) });
     let watch = get(watch::watch).layer(closing);

@@ -5,5 +5,6 @@ mod live;
 mod live_data;
 mod log_lines;
 pub(crate) mod metrics;
+mod plain_port;
 mod timeline;
 mod why;

@@ -147,10 +147,14 @@ impl EventLoop {
             farewell: farewell.clone(),
             request_bytes: config.limits.request_bytes,
         };
+        let site = Arc::new(site);
         let http = match config.http.listen {
-            Some(listen) => Some(http::serve(listen, http_port, site).await?),
+            Some(listen) => Some(http::serve(listen, http_port, site.clone()).await?),
             None => None,
         };
+        if let Some(listen) = config.metrics_listen {
+            http::monitoring::serve(listen, site)?;
+        }
         let (socket_clients, on_socket) = mpsc::channel(SOCKET_BACKLOG);
         if let Some(path) = &config.node.socket {
             unix_socket::listen(

@@ -18,7 +18,7 @@ use raft_net::CertificateDer;
 
 use super::authorization::{is_login, login_required, not_logged_in, token};
 use super::charged::charged;
-use super::connections::{Bounded, Standing};
+use super::connections::{Bounded, Connection, Standing};
 use super::secure::Secured;
 use super::{Endpoint, Site, close, refused};
 use crate::node::gate::{Invalid, Proof, Visitor};
@@ -58,29 +58,32 @@ pub(super) enum Unserved {
 
 impl Connected<IncomingStream<'_, Bounded>> for Caller {
     fn connect_info(stream: IncomingStream<'_, Bounded>) -> Caller {
-        Caller {
-            chain: None,
-            visitor: Arc::default(),
-            address: *stream.remote_addr(),
-            standing: stream.io().standing.clone(),
-            holder: stream.io().stream.holder().clone(),
-        }
+        Caller::new(None, *stream.remote_addr(), stream.io())
     }
 }
 
 impl Connected<IncomingStream<'_, Secured>> for Caller {
     fn connect_info(stream: IncomingStream<'_, Secured>) -> Caller {
-        Caller {
-            chain: Some(stream.io().chain().into()),
-            visitor: Arc::default(),
-            address: *stream.remote_addr(),
-            standing: stream.io().get_ref().standing.clone(),
-            holder: stream.io().get_ref().stream.holder().clone(),
-        }
+        let chain = stream.io().chain().into();
+        Caller::new(Some(chain), *stream.remote_addr(), stream.io().get_ref())
     }
 }
 
 impl Caller {
+    pub(super) fn new(
+        chain: Option<Arc<[CertificateDer<'static>]>>,
+        address: SocketAddr,
+        connection: &Connection,
+    ) -> Caller {
+        Caller {
+            chain,
+            visitor: Arc::default(),
+            address,
+            standing: connection.standing.clone(),
+            holder: connection.stream.holder().clone(),
+        }
+    }
+
     /// The rights of the client at this moment: a certificate may have been denied since the
     /// connection was made.
     fn principal(&self, site: &Site) -> Result<Principal, String> {

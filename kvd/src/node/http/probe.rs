@@ -59,25 +59,29 @@ async fn answer(site: Arc<Site>, caller: Caller, request: Request) -> HttpRespon
         return log_in(State(site), ConnectInfo(caller), request).await;
     }
     let endpoint = Endpoint::new(site, nobody(), caller);
+    let trail = endpoint.trail.clone();
+    probe(endpoint, request).await.unwrap_or_else(|| {
+        trail.refused(None, "neither a certificate nor a token was shown");
+        if takes_tokens {
+            login_required()
+        } else {
+            (StatusCode::FORBIDDEN, NO_CERTIFICATE).into_response()
+        }
+    })
+}
+
+/// The answer that anybody may have, if the request is a probe.
+pub(super) async fn probe(endpoint: Endpoint, request: Request) -> Option<HttpResponse> {
     let (head, _) = request.into_parts();
     let query = RawQuery(head.uri.query().map(str::to_owned));
     let whole = match (head.method, head.uri.path()) {
         (Method::GET | Method::HEAD, "/livez") => alive(endpoint).await,
         (Method::GET | Method::HEAD, "/readyz") => ready(endpoint, query).await,
-        (Method::GET | Method::HEAD, "/health") => return health(endpoint, query).await,
-        _ => {
-            endpoint
-                .trail
-                .refused(None, "neither a certificate nor a token was shown");
-            return if takes_tokens {
-                login_required()
-            } else {
-                (StatusCode::FORBIDDEN, NO_CERTIFICATE).into_response()
-            };
-        }
+        (Method::GET | Method::HEAD, "/health") => return Some(health(endpoint, query).await),
+        _ => return None,
     };
-    match whole.status().is_success() {
+    Some(match whole.status().is_success() {
         true => "ok\n".into_response(),
         false => (StatusCode::SERVICE_UNAVAILABLE, "unavailable\n").into_response(),
-    }
+    })
 }
