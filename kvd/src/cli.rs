@@ -88,7 +88,7 @@ pub fn main_with_allocator(allocator: Allocator) -> std::process::ExitCode {
 fn default_filter(command: &Command) -> &'static str {
     if matches!(command, Command::Demo { args, .. } if !args.no_shell) {
         "warn,raft_net::socket=error,kvd::node[{corruption}]=off,kvd::node::event_loop[{reason}]=error"
-    } else if matches!(command, Command::Demo { .. } | Command::Dev(_)) {
+    } else if matches!(command, Command::Demo { .. } | Command::Dev { .. }) {
         "warn,raft_net::socket=error"
     } else {
         "info"
@@ -109,7 +109,7 @@ fn run(command: Command, logging: &Logging, allocator: Allocator) -> Result<Ende
             return ended.map_err(node_files::name_owner);
         }
         Command::Demo { args, conditions } => demo::run_under(&args, &conditions)?,
-        Command::Dev(args) => demo::run_dev(&args)?,
+        Command::Dev { args, open } => demo::run_one(&args, open)?,
         Command::Join { args, token: true } => join::run_with_token(&args)?,
         Command::Join { args, token: false } => join::run(&args)?,
         Command::Secret { file } => print(&secret::run(&file)?)?,

@@ -29,7 +29,13 @@ pub(crate) enum Command {
         conditions: DemoConditions,
     },
     /// Run one node without a shell, to develop against.
-    Dev(DevArgs),
+    Dev {
+        #[command(flatten)]
+        args: DevArgs,
+        /// Serve the etcd API at 0.0.0.0:2379 to anybody, without TLS; for a container.
+        #[arg(long)]
+        open: bool,
+    },
     /// Make this machine a member, from its bundle.
     Join {
         #[command(flatten)]

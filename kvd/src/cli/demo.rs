@@ -92,14 +92,23 @@ fn draw(shell: &Shell, file: &Path) -> Result<(), Failure> {
 /// # Errors
 /// The node could not be started.
 pub fn run_dev(args: &DevArgs) -> Result<(), Failure> {
+    run_one(args, false)
+}
+
+/// As [`run_dev`]; `is_open` is the flag `--open`.
+pub(super) fn run_one(args: &DevArgs, is_open: bool) -> Result<(), Failure> {
     let signals = Signals::catch()?;
     let home = Home::new(args.data_dir.as_deref())?;
     let ports = match home {
+        _ if is_open => Ports::Open,
         Home::Kept(_) => Ports::Free,
         Home::Temporary(_) => Ports::Default,
     };
     let cluster = Cluster::start(home.path(), 1, ports, Faults::default())?;
     banner::print_addresses(&cluster);
+    if is_open {
+        say!(Warning: "warning: this node is open: whoever reaches its etcd port can read and write all keys");
+    }
     let shell = Shell::new(cluster, signals.interrupt())?;
     let outcome = output::check().map(|()| signals.wait());
     end(shell, home, outcome)

@@ -51,7 +51,11 @@ pub(super) struct DemoNode {
 
 impl DemoNode {
     /// Starts the node with the files in `dir`. See [`ports::start`] for `preferred_etcd`.
-    fn start(dir: &Path, preferred_etcd: Option<SocketAddr>) -> Result<DemoNode, Failure> {
+    fn start(
+        dir: &Path,
+        ports: Ports,
+        preferred_etcd: Option<SocketAddr>,
+    ) -> Result<DemoNode, Failure> {
         let loaded = Config::load(&Sources {
             file: Some(dir.join("kvd.toml")),
             ..Sources::default()
@@ -60,8 +64,11 @@ impl DemoNode {
         config.log.segment_bytes = SEGMENT_BYTES;
         config.log.max_bytes = LOG_BYTES_MAX;
         config.log.reserve_bytes = SEGMENT_BYTES;
-        config.memory_bytes = Some(FoundBudget::find(None).budget.0 / MEMORY_SHARES);
-        ports::open_etcd(&mut config);
+        // A container has no memory to spare for further nodes.
+        if ports != Ports::Open {
+            config.memory_bytes = Some(FoundBudget::find(None).budget.0 / MEMORY_SHARES);
+        }
+        ports::open_etcd(&mut config, ports);
         let node = ports::start(&config, preferred_etcd)?;
         // A restart keeps the port, because clients have it.
         if let (Some(etcd), Some(bound)) = (&mut config.etcd, node.etcd()) {
@@ -174,7 +181,7 @@ impl Cluster {
         let mut preferred_etcd = self.ports.preferred_etcd();
         for dir in self.files.list()? {
             self.nodes
-                .push(DemoNode::start(&dir, preferred_etcd.take())?);
+                .push(DemoNode::start(&dir, self.ports, preferred_etcd.take())?);
         }
         self.apply_faults();
         self.write_context();
@@ -439,7 +446,8 @@ impl Cluster {
     pub(super) fn admit(&mut self, prepared: PreparedNodes) -> Result<(), String> {
         let said = |failure: Failure| failure.to_string();
         for dir in &prepared.dirs {
-            self.nodes.push(DemoNode::start(dir, None).map_err(said)?);
+            self.nodes
+                .push(DemoNode::start(dir, self.ports, None).map_err(said)?);
         }
         self.remember_nodes().map_err(said)
     }

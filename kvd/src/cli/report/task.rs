@@ -49,7 +49,7 @@ impl Task {
             Command::Demo { args, .. } => Task::Demo {
                 script: args.script.clone(),
             },
-            Command::Dev(_) => Task::Demo { script: None },
+            Command::Dev { .. } => Task::Demo { script: None },
             Command::Wal(_) => Task::Wal,
             Command::Recover(_) => Task::Recover,
             Command::Config(ConfigCommand::Default)

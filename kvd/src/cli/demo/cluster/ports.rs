@@ -23,13 +23,15 @@ pub(in crate::cli::demo) enum Ports {
     PreferEtcd,
     /// The default ports of kvd, for a single node without data to store them with.
     Default,
+    /// As `Default`, but the etcd API serves other machines too. That is never stored.
+    Open,
 }
 
 impl Ports {
     /// Addresses for peers and clients that are free now. Another program could take one before the
     /// node does; then the start says so.
     pub(super) fn addresses(self, count: usize) -> Result<Vec<SocketAddr>, Failure> {
-        if self == Ports::Default {
+        if matches!(self, Ports::Default | Ports::Open) {
             assert_eq!(count, 1, "there is one default port");
             let address = loopback(DEFAULT_PORT);
             if !is_taken(&UdpSocket::bind(address)) {
@@ -44,7 +46,7 @@ impl Ports {
     pub(super) fn http(self) -> SocketAddr {
         match self {
             Ports::Free | Ports::PreferEtcd => loopback(0),
-            Ports::Default => loopback(HTTP_PORT),
+            Ports::Default | Ports::Open => loopback(HTTP_PORT),
         }
     }
 
@@ -53,7 +55,7 @@ impl Ports {
         match self {
             // No node gets this number for UDP, and so none for HTTP.
             Ports::Free | Ports::PreferEtcd => Ok(self.addresses(1)?[0]),
-            Ports::Default => Ok(loopback(ETCD_PORT)),
+            Ports::Default | Ports::Open => Ok(loopback(ETCD_PORT)),
         }
     }
 
@@ -65,8 +67,12 @@ impl Ports {
 
 /// Turns the etcd API on, with the rights that etcd gives. The configuration of an older demo has
 /// no port for it.
-pub(super) fn open_etcd(config: &mut Config) {
+pub(super) fn open_etcd(config: &mut Config, ports: Ports) {
     let etcd = config.etcd.get_or_insert(EtcdConfig::new(loopback(0)));
+    if ports == Ports::Open {
+        etcd.listen = SocketAddr::from((Ipv4Addr::UNSPECIFIED, ETCD_PORT));
+        etcd.allow_without_tls = true;
+    }
     etcd.anonymous_admin = etcd.allows_plain();
 }
 
