@@ -5,34 +5,96 @@ on:
     tags: ["v*"]
 
 permissions:
-  contents: write
-
-env:
-  RUSTUP_TOOLCHAIN: "1.95.0" # rust-version in Cargo.toml
+  contents: read
 
 jobs:
-  release:
-    runs-on: ubuntu-22.04 # the programs need the C library of this system, or a newer one
-    timeout-minutes: 60
+  check:
+    runs-on: ubuntu-latest
+    timeout-minutes: 10
     steps:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
       - name: Every part of the long tier has passed
         run: .ci/long check
-      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - name: The tag names the version
         run: test "v$(cargo pkgid -p kvd | sed 's/.*[#@]//')" = "$GITHUB_REF_NAME"
+
+  build:
+    needs: check
+    strategy:
+      matrix:
+        include:
+          - {arch: amd64, runner: ubuntu-24.04}
+          - {arch: arm64, runner: ubuntu-24.04-arm}
+    runs-on: ${{ matrix.runner }}
+    container: ubuntu:22.04 # the programs need the C library of this system, or a newer one
+    timeout-minutes: 60
+    env:
+      RUSTUP_TOOLCHAIN: "1.95.0" # rust-version in Cargo.toml
+    steps:
+      - name: Install the compilers
+        run: |
+          apt-get update
+          apt-get install -y --no-install-recommends build-essential ca-certificates curl git
+          git config --global safe.directory "$GITHUB_WORKSPACE"
+          curl --proto '=https' -sSf https://sh.rustup.rs | sh -s -- -y --profile minimal --default-toolchain "$RUSTUP_TOOLCHAIN"
+          echo "$HOME/.cargo/bin" >>"$GITHUB_PATH"
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
       - run: cargo install --locked cargo-deb@3.8.0
-      - name: Build the programs, the Debian package and the checksums
+      - name: Build the programs, the Debian package and the files of the image
         run: |
           deploy/build-deb
+          deploy/image-files target/release target/image
           mkdir target/dist
           cp target/debian/*.deb target/dist
           tar -czf "target/dist/kvd-$GITHUB_REF_NAME-$(uname -m)-linux.tar.gz" LICENSE-* -C target/release kvd kvctl
-          cd target/dist
-          sha256sum -- *.deb *.tar.gz >SHA256SUMS
+          tar -cf target/dist/image-${{ matrix.arch }}.tar target/image
+      - uses: actions/upload-artifact@v4
+        with:
+          name: ${{ matrix.arch }}
+          path: target/dist
+
+  publish:
+    needs: build
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    permissions:
+      contents: write
+      packages: write
+    env:
+      GH_TOKEN: ${{ github.token }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v4
+        with:
+          path: target/dist
+          merge-multiple: true
+      - name: Publish the image
+        run: |
+          image=ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}
+          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          for arch in amd64 arm64; do
+            rm -rf target/image
+            tar -xpf "target/dist/image-$arch.tar"
+            docker build -f deploy/Containerfile --build-arg PROGRAMS=prebuilt --platform "linux/$arch" \
+              --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" -t "$image-$arch" .
+            docker push "$image-$arch"
+          done
+          docker buildx imagetools create -t "$image" "$image-amd64" "$image-arm64"
+      - name: Publish the chart, with that image as its default
+        run: |
+          sed -i "s|^  repository: kvd$|  repository: ghcr.io/${GITHUB_REPOSITORY,,}|" deploy/helm/values.yaml
+          helm package deploy/helm --destination target/dist
+          helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          helm push "target/dist/kvd-${GITHUB_REF_NAME#v}.tgz" "oci://ghcr.io/${GITHUB_REPOSITORY,,}/charts"
       - name: Make a draft of the release
-        env:
-          GH_TOKEN: ${{ github.token }}
-        run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes "See CHANGELOG.md." target/dist/*
+        working-directory: target/dist
+        run: |
+          rm image-*.tar
+          sha256sum -- *.deb *.tar.gz *.tgz >SHA256SUMS
+          gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes "See CHANGELOG.md." ./*
