@@ -3,6 +3,7 @@
 
 mod bench;
 mod cert;
+mod chart;
 mod check;
 mod coordination;
 mod examples;
@@ -24,6 +25,7 @@ use kvd_client::bootstrap::{EtcdAddress, Extras, FurtherHost};
 
 pub(crate) use bench::{BenchArgs, Mix};
 pub(crate) use cert::{AllowArgs, CertVerb, IssueArgs, RenewArgs, RetireArgs, RevokeArgs};
+pub(crate) use chart::{ChartVerb, PrepareArgs};
 pub(crate) use check::{CheckArgs, CheckVerb, Load, LoadArgs};
 pub(crate) use coordination::{CompactArgs, ElectArgs, LeaseVerb, LockArgs, TxnArgs, WatchArgs};
 pub(crate) use files::{
@@ -235,6 +237,9 @@ pub(crate) enum Verb {
     /// Older spellings of member add --token, member token, member list --tokens and member remove.
     #[command(subcommand, hide = true)]
     Token(TokenVerb),
+    /// The jobs of the Helm chart.
+    #[command(subcommand, hide = true)]
+    Chart(ChartVerb),
     /// Drain, stop or reload running nodes.
     #[command(subcommand)]
     Node(NodeVerb),

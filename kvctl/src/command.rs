@@ -4,6 +4,7 @@
 mod admin;
 mod bench;
 mod budget;
+mod chart;
 mod confirm;
 mod drawing;
 mod etcd;
@@ -163,6 +164,7 @@ async fn dispatch(verb: Verb, global: &Global, memory: &Memory) -> Result<Answer
         }
         Verb::Token(verb) => admin::member::token::run(verb, global, memory).await,
         Verb::Node(verb) => admin::node::run(verb, global, &session()?).await,
+        Verb::Chart(verb) => chart::run(verb, global).await,
         Verb::Shell => shell::run(&Printer::new(global)),
         Verb::Init(args) => admin::init::init(&args, global),
         Verb::Cert(verb) => admin::cert::run(verb, global, memory).await,

@@ -22,6 +22,7 @@ use crate::output::Printer;
 const ADMIN_SOCKET: &str = "/run/kvd/kvd.sock";
 
 /// Settings and client options of a command that talks to a cluster.
+#[derive(Clone)]
 pub(crate) struct Session {
     pub(crate) options: ClientOptions,
     routes: Routes,
@@ -44,6 +45,20 @@ impl Session {
     /// to another cluster than the certificates in use.
     pub(crate) fn without_socket(global: &Global, memory: &Memory) -> Result<Session, Fault> {
         Session::to(target(global, None)?, global, memory)
+    }
+
+    /// The cluster at `--endpoints`, with a certificate that is in no file.
+    pub(crate) fn with_credentials(
+        global: &Global,
+        credentials: Credentials,
+    ) -> Result<Session, Fault> {
+        let target = Target {
+            options: client_options(global, global.endpoints.clone(), Some(credentials))?,
+            seeds: Seeds::default(),
+            files: None,
+            origin: None,
+        };
+        Session::to(target, global, &Memory::default())
     }
 
     fn to(target: Target, global: &Global, memory: &Memory) -> Result<Session, Fault> {

@@ -20,7 +20,7 @@ use crate::endpoint::Shared;
 use crate::error::{CloseReason, ConnectError, HandshakeError};
 use crate::event::NetEvent;
 use crate::handshake::close_code;
-use crate::identity::{ANY_NODE_NAME, Identity};
+use crate::identity::{ANY_NODE_NAME, ClusterId, Identity};
 use crate::limits::{LINGER, NEW_PORT_AFTER, QUESTION_BYTES_MAX, SLOW_LOOKUP};
 use crate::peer::close;
 use crate::tls::{self, QUESTION_ALPN, negotiated_alpn};
@@ -56,6 +56,8 @@ impl Question {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Answer {
+    /// The cluster of the node, by its certificate.
+    pub cluster: ClusterId,
     /// The id of the node, by its certificate.
     pub node: u64,
     /// Its name, by its certificate.
@@ -189,7 +191,7 @@ async fn ask_one(
     let connecting = connecting.map_err(|error| bad_server(&error))?;
     let connection = connecting.await.map_err(connect_error)?;
     let server = server_identity(&connection, credentials, Credentials::shares_questions)?;
-    let Identity::Node { id, name, .. } = server else {
+    let Identity::Node { cluster, id, name } = server else {
         unreachable!("only a node is accepted as a server");
     };
     let payload = match negotiated_alpn(&connection).as_deref() == Some(QUESTION_ALPN) {
@@ -198,6 +200,7 @@ async fn ask_one(
     };
     close(&connection, close_code::DONE, "");
     Ok(Answer {
+        cluster,
         node: id,
         name,
         payload,

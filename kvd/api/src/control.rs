@@ -17,6 +17,10 @@ const LISTENERS_CEILING: usize = 16;
 /// [`Request::SeenClients`](crate::protocol::Request::SeenClients).
 pub const SEEN_CLIENTS_MAX: usize = 4096;
 
+/// The administrator that the jobs of the Helm chart act as. Each job signs a certificate for itself,
+/// so a node remembers only the last one.
+pub const CHART_ADMIN: &str = "kvd-chart";
+
 /// What an administrator tells a node. Each order may be repeated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]

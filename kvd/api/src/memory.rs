@@ -50,6 +50,25 @@ pub enum BudgetSource {
     Machine,
 }
 
+/// The part of a budget for the data and its history. Single messages take megabytes, so a small
+/// budget has less to spare.
+pub fn state_share(budget_bytes: u64) -> u64 {
+    (budget_bytes / 4 * 3)
+        .saturating_sub(64 << 20)
+        .max(small_state_share(budget_bytes))
+}
+
+/// As [`state_share`], while a member of an older release needs room for a second copy.
+pub fn small_state_share(budget_bytes: u64) -> u64 {
+    let buffers = (budget_bytes / 8 * 3).min(budget_bytes / 8 + (256 << 20));
+    (budget_bytes - buffers) / 2
+}
+
+/// The part of a [`state_share`] up to which writes may add to the data.
+pub fn data_limit(share_bytes: u64) -> u64 {
+    share_bytes / 8 * 7
+}
+
 impl MemoryStatus {
     /// The keys, leases and state machines: what only users can free.
     pub fn data_bytes(&self) -> u64 {

@@ -8,6 +8,7 @@
 use std::fmt;
 
 use kvd_api::limits::SessionLimits;
+use kvd_api::memory::{data_limit, small_state_share, state_share};
 
 /// The smallest value of `limits.memory_bytes`.
 pub const BUDGET_BYTES_MIN: u64 = 64 << 20;
@@ -39,17 +40,12 @@ impl Budget {
 
     /// The share of the state while a member of an older release needs room for a second copy.
     pub(crate) fn small_share(self) -> StateShare {
-        let buffers = (self.0 / 8 * 3).min(self.0 / 8 + (256 << 20));
-        StateShare((self.0 - buffers) / 2)
+        StateShare(small_state_share(self.0))
     }
 
-    /// The share of the state. Single messages take megabytes, so a small budget has less to spare.
+    /// The share of the state.
     pub fn share(self) -> StateShare {
-        StateShare(
-            (self.0 / 4 * 3)
-                .saturating_sub(64 << 20)
-                .max(self.small_share().0),
-        )
+        StateShare(state_share(self.0))
     }
 
     /// The largest state with which a node runs at all.
@@ -166,7 +162,7 @@ impl StateShare {
 
     /// The size of the data up to which writes may add to it.
     pub fn data_bytes(self) -> u64 {
-        self.0 / 8 * 7
+        data_limit(self.0)
     }
 
     /// The room for the history beside this much data and sessions.

@@ -1,6 +1,7 @@
 //! Tests the commands of `kvctl`: their arguments, output and signals.
 
 mod bench;
+mod chart;
 mod commands;
 mod contexts;
 mod examples;

@@ -1,7 +1,7 @@
 //! `kvctl cert`: certificates of nodes, people and programs.
 
 mod allow;
-mod announce;
+pub(crate) mod announce;
 mod denials;
 mod files;
 mod grant;
@@ -11,7 +11,7 @@ mod renew;
 mod replace;
 mod retire;
 mod revoke;
-mod secret;
+pub(crate) mod secret;
 mod trusted;
 
 use std::path::Path;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Instant, SystemTime};
 
 use kvd_api::auth::Role;
-use kvd_api::control::{SEEN_CLIENTS_MAX, SeenCertificate, SeenClient};
+use kvd_api::control::{CHART_ADMIN, SEEN_CLIENTS_MAX, SeenCertificate, SeenClient};
 use raft_net::{CertificateDer, serial_of};
 
 use super::{Gate, Invalid, Visitor};
@@ -33,6 +33,12 @@ impl Seen {
     }
 
     pub(super) fn add(&mut self, certificate: &CertificateDer<'_>, visitor: &Arc<Visitor>) {
+        let is_job = |it: &Visitor| {
+            it.principal.role == Role::Admin && it.principal.borrowed().user() == CHART_ADMIN
+        };
+        if is_job(visitor) {
+            self.visitors.retain(|_, (it, _)| !is_job(it));
+        }
         self.visitors.insert(
             self.hashes.hash_one(&certificate[..]),
             (visitor.clone(), Instant::now()),

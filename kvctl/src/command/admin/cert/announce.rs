@@ -78,7 +78,7 @@ pub(super) async fn read_table(
 }
 
 /// Tells the cluster of a new certificate, and returns its table.
-pub(super) async fn issue(
+pub(crate) async fn issue(
     facts: &CertificateFacts,
     global: &Global,
     session: Result<Session, Fault>,

@@ -11,13 +11,13 @@ use crate::connect::Session;
 use crate::fault::Fault;
 
 /// The shared secret of the node whose environment this process has, unless a key is named.
-pub(super) fn file(ca_key: Option<&Path>) -> Option<PathBuf> {
+pub(crate) fn file(ca_key: Option<&Path>) -> Option<PathBuf> {
     let file = std::env::var_os("KVD_CLUSTER_SECRET_FILE")?;
     (!file.is_empty() && ca_key.is_none()).then(|| file.into())
 }
 
 /// Reads the secret, and checks that no node would refuse what it signs.
-pub(super) async fn load(file: &Path, session: &Session) -> Result<SharedSecret, Fault> {
+pub(crate) async fn load(file: &Path, session: &Session) -> Result<SharedSecret, Fault> {
     if !file.exists() {
         // The value may be the secret itself.
         return Err(Fault::usage(

@@ -1,0 +1,22 @@
+//! `kvctl chart`: the jobs of the Helm chart. See `deploy/helm/README.md`.
+
+mod access;
+mod backups;
+mod clients;
+mod guard;
+mod kubernetes;
+mod prepare;
+
+use crate::cli::{ChartVerb, Global};
+use crate::command::Answer;
+use crate::fault::Fault;
+
+pub(super) async fn run(verb: ChartVerb, global: &Global) -> Result<Answer, Fault> {
+    match verb {
+        ChartVerb::Prepare(args) => prepare::run(&args, global).await?,
+        ChartVerb::Clients { name, clients } => clients::run(&name, &clients, global).await?,
+        ChartVerb::Backup { dir, keep } => backups::save(&dir, keep.get(), global).await?,
+        ChartVerb::Inspect { file } => backups::inspect(&file)?,
+    }
+    Ok(Answer::printed())
+}

@@ -1,0 +1,86 @@
+//! The hook before an install, an upgrade or a rollback.
+//!
+//! What it makes is in no revision, so no rollback can change it.
+
+use raft_net::pki::SharedSecret;
+use serde_json::Value;
+
+use super::access;
+use super::guard::{Change, Pods};
+use super::kubernetes::{CLAIMS, REVISIONS, SECRETS, STATEFUL_SETS, name_of, new_secret};
+use crate::cli::{Global, PrepareArgs};
+use crate::command::budget;
+use crate::fault::Fault;
+
+/// Helm does not record that the hook of a rollback has failed.
+pub(super) const UNCHANGED: &str = "nothing was changed; if helm history shows pending-rollback, \
+    end that with a rollback to the revision that runs";
+
+pub(super) async fn run(args: &PrepareArgs, global: &Global) -> Result<(), Fault> {
+    let sets = STATEFUL_SETS.list(&args.selector).await?;
+    let same = sets.iter().find(|set| name_of(set) == args.name);
+    let next = Pods::of_args(args)?;
+    let checked = match same.or(sets.first()) {
+        Some(set) => check(set, next, global).await,
+        None => next.check_claims(CLAIMS.list(&args.selector).await?.iter().map(name_of)),
+    };
+    checked.map_err(|fault| fault.with_known(UNCHANGED))?;
+    if let Some(claim) = &args.need_claim
+        && CLAIMS.get(claim).await?.is_none()
+    {
+        return Err(
+            Fault::no(format!("there is no claim {claim} to restore from"))
+                .with_known(UNCHANGED)
+                .with_help("correct fromBackup.volume, or unset fromBackup.file"),
+        );
+    }
+    // Another secret would shut out all clients of running nodes.
+    if args.make_secret && sets.is_empty() && SECRETS.get(&args.secret).await?.is_none() {
+        let files = [("secret", &SharedSecret::generate()[..])];
+        SECRETS
+            .apply(&new_secret(&args.secret, &args.name, "Opaque", &files))
+            .await?;
+    }
+    if let Some(claim) = &args.make_claim
+        && CLAIMS.get(name_of(claim)).await?.is_none()
+    {
+        CLAIMS.apply(claim).await?;
+    }
+    Ok(())
+}
+
+async fn check(set: &Value, next: Pods, global: &Global) -> Result<(), Fault> {
+    let namespace = set["metadata"]["namespace"].as_str().unwrap_or_default();
+    let rolled_out = match set["status"]["currentRevision"].as_str() {
+        Some(name) => REVISIONS.get(name).await?,
+        None => None,
+    };
+    let live = Pods::of_set(set, rolled_out.as_ref())?;
+    let change = Change { live, next };
+    change.check_names()?;
+    if !change.lowers_replicas() && !change.lowers_memory() {
+        return Ok(());
+    }
+    let unknown = |why: &str| {
+        Fault::no(format!(
+            "fewer pods or less memory cannot be checked: {why}"
+        ))
+        .with_help("keep replicas and memory, or skip all checks with --no-hooks")
+    };
+    let session = access::session(global).await;
+    let status = budget::ask(&session.map_err(|fault| unknown(&fault.what))?).await;
+    status
+        .check_reached(global.timeout)
+        .map_err(|fault| unknown(&fault.what))?;
+    if change.lowers_replicas() {
+        let leader = status
+            .leader()
+            .ok_or_else(|| unknown("there is no leader"))?;
+        change.check_members(&[&leader.voters[..], &leader.learners].concat(), namespace)?;
+    }
+    if change.lowers_memory() {
+        let largest = status.memory.values().map(|it| it.data_bytes()).max();
+        change.check_data(largest.ok_or_else(|| unknown("no node reports its memory"))?)?;
+    }
+    Ok(())
+}
