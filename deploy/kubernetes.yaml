@@ -3,39 +3,86 @@
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: kvd
+  name: "kvd"
   namespace: "default"
-  labels: {app.kubernetes.io/name: kvd, app.kubernetes.io/instance: "kvd"}
+  labels: {"app.kubernetes.io/instance":"kvd","app.kubernetes.io/name":"kvd"}
 spec:
   maxUnavailable: 1
+  # Without a quorum no pod is ready, and none could be evicted.
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
-    matchLabels: {app.kubernetes.io/name: kvd, app.kubernetes.io/instance: "kvd"}
-
+    matchLabels: {app.kubernetes.io/name: "kvd", app.kubernetes.io/instance: "kvd"}
 ---
 # Source: kvd/templates/members.yaml
 # The list is not part of the pods, so that scaling restarts none of them.
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: kvd
+  name: "kvd"
   namespace: "default"
-  labels: {app.kubernetes.io/name: kvd, app.kubernetes.io/instance: "kvd"}
+  labels: {"app.kubernetes.io/instance":"kvd","app.kubernetes.io/name":"kvd"}
 data:
   KVD_CLUSTER_MEMBERS: "kvd-0.kvd-nodes.default.svc.cluster.local:7400,kvd-1.kvd-nodes.default.svc.cluster.local:7400,kvd-2.kvd-nodes.default.svc.cluster.local:7400"
-
+---
+# Source: kvd/templates/recovery.yaml
+# A pod for the steps after a lost majority. No value starts it, or a rollback could do so again.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: "kvd-recovery"
+  namespace: "default"
+  labels: {"app.kubernetes.io/instance":"kvd","app.kubernetes.io/name":"kvd"}
+data:
+  pod: |
+    apiVersion: v1
+    kind: Pod
+    metadata:
+      name: kvd-recovery
+      namespace: "default"
+      labels: {"app.kubernetes.io/instance":"kvd","app.kubernetes.io/name":"kvd-job"}
+      annotations: {}
+    spec:
+      restartPolicy: Never
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext: {"fsGroup":65532,"fsGroupChangePolicy":"OnRootMismatch","runAsNonRoot":true,"seccompProfile":{"type":"RuntimeDefault"}}
+      containers:
+        - name: kvd
+          command: [kvd, recover, apply, /data, --confirm, "kvd"]
+          image: "kvd:0.1.3"
+          securityContext: {"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true}
+          resources: {"limits":{"memory":"1Gi"},"requests":{"cpu":"100m","memory":"1Gi"}}
+          envFrom:
+            - configMapRef: {name: "kvd"}
+          env:
+            - {name: KVD_NODE_NAME, value: SURVIVOR}
+            - {name: KVD_NODE_ADVERTISE, value: "$(KVD_NODE_NAME).kvd-nodes.default.svc.cluster.local:7400"}
+            - {name: KVD_CLUSTER_NAME, value: "kvd"}
+            - {name: KVD_CLUSTER_SERVICE, value: "kvd-nodes.default.svc.cluster.local:7400"}
+            - {name: KVD_CLUSTER_SECRET_FILE, value: /secret/secret}
+            - {name: KVD_TLS_HOSTS, value: "kvd,kvd.default,kvd.default.svc,kvd.default.svc.cluster.local,kvd-nodes,kvd-nodes.default,kvd-nodes.default.svc,kvd-nodes.default.svc.cluster.local,$(KVD_NODE_NAME).kvd-nodes,$(KVD_NODE_NAME).kvd-nodes.default,$(KVD_NODE_NAME).kvd-nodes.default.svc,$(KVD_NODE_NAME).kvd-nodes.default.svc.cluster.local"}
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            - {name: secret, mountPath: /secret, readOnly: true}
+      volumes:
+        - {name: data, persistentVolumeClaim: {claimName: data-SURVIVOR}}
+        - name: secret
+          secret:
+            secretName: "kvd"
+            defaultMode: 288 # 0440
 ---
 # Source: kvd/templates/services.yaml
 # For the nodes, which must find each other before any of them is ready.
 apiVersion: v1
 kind: Service
 metadata:
-  name: kvd-nodes
+  name: "kvd-nodes"
   namespace: "default"
-  labels: {app.kubernetes.io/name: kvd, app.kubernetes.io/instance: "kvd"}
+  labels: {"app.kubernetes.io/instance":"kvd","app.kubernetes.io/name":"kvd"}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
-  selector: {app.kubernetes.io/name: kvd, app.kubernetes.io/instance: "kvd"}
+  selector: {app.kubernetes.io/name: "kvd", app.kubernetes.io/instance: "kvd"}
   ports:
     - {name: quic, port: 7400, protocol: UDP}
 ---
@@ -44,41 +91,37 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: kvd
+  name: "kvd"
   namespace: "default"
-  labels: {app.kubernetes.io/name: kvd, app.kubernetes.io/instance: "kvd"}
+  labels: {"app.kubernetes.io/instance":"kvd","app.kubernetes.io/name":"kvd"}
 spec:
-  selector: {app.kubernetes.io/name: kvd, app.kubernetes.io/instance: "kvd"}
+  type: ClusterIP
+  selector: {app.kubernetes.io/name: "kvd", app.kubernetes.io/instance: "kvd"}
   ports:
     - {name: https, port: 7480}
     - {name: etcd, port: 2379}
-
 ---
 # Source: kvd/templates/statefulset.yaml
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: kvd
+  name: "kvd"
   namespace: "default"
-  labels: {app.kubernetes.io/name: kvd, app.kubernetes.io/instance: "kvd"}
+  labels: {"app.kubernetes.io/instance":"kvd","app.kubernetes.io/name":"kvd"}
 spec:
   serviceName: kvd-nodes
   replicas: 3
   # No node is ready without the others.
   podManagementPolicy: Parallel
   selector:
-    matchLabels: {app.kubernetes.io/name: kvd, app.kubernetes.io/instance: "kvd"}
+    matchLabels: {app.kubernetes.io/name: "kvd", app.kubernetes.io/instance: "kvd"}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: kvd, app.kubernetes.io/instance: "kvd"}
+      labels: {"app.kubernetes.io/instance":"kvd","app.kubernetes.io/name":"kvd"}
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      securityContext:
-        runAsNonRoot: true
-        fsGroup: 65532
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+      securityContext: {"fsGroup":65532,"fsGroupChangePolicy":"OnRootMismatch","runAsNonRoot":true,"seccompProfile":{"type":"RuntimeDefault"}}
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -86,19 +129,23 @@ spec:
               podAffinityTerm:
                 topologyKey: kubernetes.io/hostname
                 labelSelector:
-                  matchLabels: {app.kubernetes.io/name: kvd, app.kubernetes.io/instance: "kvd"}
+                  matchLabels: {app.kubernetes.io/name: "kvd", app.kubernetes.io/instance: "kvd"}
+      topologySpreadConstraints:
+        - {"labelSelector":{"matchLabels":{"app.kubernetes.io/instance":"kvd","app.kubernetes.io/name":"kvd"}},"maxSkew":1,"topologyKey":"topology.kubernetes.io/zone","whenUnsatisfiable":"ScheduleAnyway"}
       containers:
         - name: kvd
           image: "kvd:0.1.3"
+          securityContext: {"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true}
+          resources: {"limits":{"memory":"1Gi"},"requests":{"cpu":"100m","memory":"1Gi"}}
           envFrom:
-            - configMapRef: {name: kvd}
+            - configMapRef: {name: "kvd"}
           env:
             - {name: KVD_NODE_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: KVD_NODE_ADVERTISE, value: "$(KVD_NODE_NAME).kvd-nodes.default.svc.cluster.local:7400"}
             - {name: KVD_CLUSTER_NAME, value: "kvd"}
             - {name: KVD_CLUSTER_SERVICE, value: "kvd-nodes.default.svc.cluster.local:7400"}
             - {name: KVD_CLUSTER_SECRET_FILE, value: /secret/secret}
-            - {name: KVD_TLS_HOSTS, value: "kvd,kvd.default,kvd.default.svc,kvd.default.svc.cluster.local"}
+            - {name: KVD_TLS_HOSTS, value: "kvd,kvd.default,kvd.default.svc,kvd.default.svc.cluster.local,kvd-nodes,kvd-nodes.default,kvd-nodes.default.svc,kvd-nodes.default.svc.cluster.local,$(KVD_NODE_NAME).kvd-nodes,$(KVD_NODE_NAME).kvd-nodes.default,$(KVD_NODE_NAME).kvd-nodes.default.svc,$(KVD_NODE_NAME).kvd-nodes.default.svc.cluster.local"}
           ports:
             - {name: quic, containerPort: 7400, protocol: UDP}
             - {name: https, containerPort: 7480}
@@ -117,24 +164,17 @@ spec:
             httpGet: {path: /readyz, port: https, scheme: HTTPS}
             periodSeconds: 2
             timeoutSeconds: 5
-          resources:
-            requests: {cpu: 100m, memory: 1Gi}
-            limits: {memory: 1Gi}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: secret, mountPath: /secret, readOnly: true}
       volumes:
         - name: secret
           secret:
-            secretName: kvd
+            secretName: "kvd"
             defaultMode: 288 # 0440
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:
         accessModes: [ReadWriteOnce]
         resources:
-          requests: {storage: 10Gi}
+          requests: {storage: "10Gi"}

@@ -125,6 +125,8 @@ enum Work {
     Keys(String),
     /// Write new keys with this prefix, and read each of them.
     KeysAndReads(String),
+    /// As `KeysAndReads`, with pauses.
+    Paced(String),
     /// Add one to this key.
     Count(String),
 }
@@ -161,6 +163,12 @@ impl Load {
     #[must_use]
     pub fn with_options(options: ClientOptions, clients: usize, prefix: &str) -> Load {
         Load::spawn(options, clients, Work::KeysAndReads(prefix.to_owned()))
+    }
+
+    /// As [`Load::with_options`], with one client that leaves the processors to others.
+    #[must_use]
+    pub fn paced(options: ClientOptions, prefix: &str) -> Load {
+        Load::spawn(options, 1, Work::Paced(prefix.to_owned()))
     }
 
     /// Gives the clients a renewed certificate.
@@ -298,7 +306,7 @@ async fn one_client(
         let key = |prefix| Bytes::from(format!("{prefix}/{number:02}/{count:08}"));
         let done = match work {
             Work::Keys(prefix) => write_key(&client, key(prefix), &mut outcomes).await,
-            Work::KeysAndReads(prefix) => {
+            Work::KeysAndReads(prefix) | Work::Paced(prefix) => {
                 let key = key(prefix);
                 let written = write_key(&client, key.clone(), &mut outcomes).await;
                 if written {
@@ -310,7 +318,8 @@ async fn one_client(
         };
         if done {
             pulses.beat(number);
-        } else {
+        }
+        if !done || matches!(work, Work::Paced(_)) {
             // Avoids a busy loop if the cluster refuses requests at once.
             tokio::time::sleep(Duration::from_millis(20)).await;
         }

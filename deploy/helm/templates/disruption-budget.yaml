@@ -1,10 +1,10 @@
+{{- $name := include "kvd.name" . -}}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata:
-  name: {{ .Release.Name }}
-  namespace: {{ .Release.Namespace | quote }}
-  labels: {{ include "kvd.labels" . }}
+{{ include "kvd.metadata" (dict "root" . "name" $name) }}
 spec:
   maxUnavailable: 1
+  # Without a quorum no pod is ready, and none could be evicted.
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
-    matchLabels: {{ include "kvd.labels" . }}
+    matchLabels: {{ include "kvd.selector" . }}

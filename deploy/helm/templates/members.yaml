@@ -1,13 +1,11 @@
+{{- $name := include "kvd.name" . -}}
 # The list is not part of the pods, so that scaling restarts none of them.
 {{- $members := list }}
 {{- range until (int .Values.replicas) }}
-{{- $members = append $members (printf "%s-%d.%s-nodes.%s.svc.%s:7400" $.Release.Name . $.Release.Name $.Release.Namespace $.Values.clusterDomain) }}
+{{- $members = append $members (printf "%s-%d.%s:7400" $name . (include "kvd.nodes" $)) }}
 {{- end }}
 apiVersion: v1
 kind: ConfigMap
-metadata:
-  name: {{ .Release.Name }}
-  namespace: {{ .Release.Namespace | quote }}
-  labels: {{ include "kvd.labels" . }}
+{{ include "kvd.metadata" (dict "root" . "name" $name) }}
 data:
   KVD_CLUSTER_MEMBERS: {{ join "," $members | quote }}

@@ -1,26 +1,24 @@
+{{- $name := include "kvd.name" . -}}
 # For the nodes, which must find each other before any of them is ready.
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ .Release.Name }}-nodes
-  namespace: {{ .Release.Namespace | quote }}
-  labels: {{ include "kvd.labels" . }}
+{{ include "kvd.metadata" (dict "root" . "name" (print $name "-nodes")) }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
-  selector: {{ include "kvd.labels" . }}
+  selector: {{ include "kvd.selector" . }}
   ports:
     - {name: quic, port: 7400, protocol: UDP}
 ---
 # For clients.
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ .Release.Name }}
-  namespace: {{ .Release.Namespace | quote }}
-  labels: {{ include "kvd.labels" . }}
+{{ include "kvd.metadata" (dict "root" . "name" $name "annotations" (.Values.service).annotations) }}
 spec:
-  selector: {{ include "kvd.labels" . }}
+  {{- with (.Values.service).type }}
+  type: {{ . }}
+  {{- end }}
+  selector: {{ include "kvd.selector" . }}
   ports:
     - {name: https, port: 7480}
     - {name: etcd, port: 2379}

@@ -1,33 +1,30 @@
 //! The image, the Compose file and the chart, as their guides use them, on a Docker engine and a
 //! Kubernetes that run in namespaces of their own.
 
-use std::path::{Path, PathBuf};
+mod docker;
+mod guide;
+mod revisions;
+mod writer;
+
+use std::path::Path;
 use std::process::Command;
 
-use kvd::client::ClientOptions;
-use kvd_tests::{
-    Load, PATIENCE, Typed, assert_page_is_current, binaries, commands_of_chapter,
-    commands_of_opening, dump_with, eventually, run_command, scratch_root, target_dir,
-};
-use raft_net::Credentials;
+use kvd_tests::{Ran, Typed, binaries, run_command, scratch_root, target_dir};
 use test_tier::{need_long, need_programs, need_root, run_again, skip};
 
-/// Says which of the two the test runs beside.
+use crate::chart::{ROOT, helm_program};
+
+/// Says beside which engine this process runs.
 const BESIDE: &str = "KVD_TEST_BESIDE";
-const COMPOSE: &str = "guides/compose.md";
+const IMAGE: &str = concat!("kvd:", env!("CARGO_PKG_VERSION"));
 const KUBERNETES: &str = "guides/kubernetes.md";
+const UPGRADE: &str = "guides/upgrade.md";
+const BUILD: &str = "docker build -f deploy/Containerfile --build-arg PROGRAMS=prebuilt";
 
-fn dir() -> PathBuf {
-    scratch_root().join("deployments")
-}
-
-fn shell(line: &str) -> kvd_tests::Ran {
+/// Runs a line in the directory of the test.
+fn shell(line: &str) -> Ran {
     let mut command = Command::new("bash");
-    command
-        .args(["-ec", line])
-        .current_dir(dir())
-        .env("DOCKER_BUILDKIT", "1")
-        .env("HOME", dir());
+    command.args(["-o", "pipefail", "-ec", line]);
     let ran = run_command(command, b"");
     println!("{:6.1?} {line}", ran.took);
     ran
@@ -40,119 +37,130 @@ fn follow(commands: Vec<Typed>) -> String {
         .fold(String::new(), |_, typed| shell(&typed.line).ok())
 }
 
-/// Kubernetes gets the image from Docker, so they are one test.
-#[test]
-fn guides_work_and_no_acknowledged_write_is_lost() {
-    match std::env::var(BESIDE).as_deref() {
-        Ok("docker") => return compose(),
-        Ok(_) => return kubernetes(),
-        Err(_) => {}
+/// Runs the test again beside each engine, in one new directory. In those runs it returns the engine.
+fn beside(engines: &[&str], ip_version: u8) -> Option<String> {
+    if let Ok(engine) = std::env::var(BESIDE) {
+        return Some(engine);
     }
+    let helm = helm_program(&std::env::var("KVD_TEST_HELM").unwrap_or("4".into()));
     if let Err(missing) = need_long()
         .and_then(|()| need_root())
-        .and_then(|()| need_programs(&["micromamba", "apt-get", "iptables"]))
+        .and_then(|()| need_programs(&["micromamba", "apt-get", "iptables", "etcdctl", &helm]))
     {
-        return skip(&missing);
+        skip(&missing);
+        return None;
     }
-    let (root, programs) = (
-        Path::new(env!("CARGO_MANIFEST_DIR")).join(".."),
-        binaries().kvd.with_file_name(""),
-    );
-    std::fs::create_dir_all(dir()).unwrap();
-    shell(&format!("rm -rf deploy target; cp -r {root:?}/deploy .; deploy/image-files {programs:?} target/image")).ok();
-    for beside in ["docker", "kubernetes"] {
+    // It stays after a failure, with the logs of the engine.
+    let dir = tempfile::tempdir_in(scratch_root())
+        .expect("the build directory is writable")
+        .keep();
+    println!("in {}", dir.display());
+    let programs = binaries().kvd.with_file_name("");
+    let folders = [&programs, &Path::new(&helm).with_file_name("")];
+    let folders = std::env::join_paths(folders).expect("no colons");
+    for engine in engines {
         let mut wrapper = Command::new("sh");
-        wrapper.args(["-c", r#"PATH=$KVD_TEST_PROGRAMS:$PATH exec "$0" "$@""#]);
-        wrapper.args([
-            root.join(format!(".ci/with-{beside}")),
-            target_dir().join("tools/containers"),
-        ]);
-        run_again(
-            wrapper
-                .env(BESIDE, beside)
-                .env("KVD_TEST_PROGRAMS", &programs),
-        );
+        wrapper
+            .args(["-c", r#"PATH=$0:$PATH exec "$@""#])
+            .arg(&folders);
+        wrapper.arg(format!("{ROOT}/.ci/with-{engine}"));
+        wrapper
+            .arg(target_dir().join("tools/containers"))
+            .current_dir(&dir);
+        // The engines install their programs with the user's settings.
+        wrapper.arg("env").arg(format!("HOME={}", dir.display()));
+        wrapper
+            .env("RUN_DIR", dir.join("run"))
+            .env("IP_VERSION", ip_version.to_string());
+        wrapper
+            .env("DOCKER_BUILDKIT", "1")
+            .env("KVD_TEST_PROGRAMS", &programs);
+        run_again(wrapper.env(BESIDE, engine));
+    }
+    std::fs::remove_dir_all(dir).expect("the build directory is writable");
+    None
+}
+
+fn build_image() {
+    shell(&format!(
+        "cp -r {ROOT:?}/{{deploy,.dockerignore,LICENSE-*}} ."
+    ))
+    .ok();
+    shell(&format!(
+        "deploy/image-files $KVD_TEST_PROGRAMS target/image; {BUILD} -t {IMAGE} ."
+    ))
+    .ok();
+}
+
+/// Builds the image of 0.1.2, and leaves its files in `old/deploy`.
+fn build_old_image() {
+    let programs = target_dir().join("released/a511d44");
+    shell(&format!(
+        "mkdir old; git -C {ROOT:?} archive a511d44a deploy | tar -xC old"
+    ))
+    .ok();
+    shell(&format!(
+        "cd old; deploy/image-files {programs:?} target/image; {BUILD} -t kvd:0.1.2 ."
+    ))
+    .ok();
+}
+
+fn on_docker(test: impl FnOnce()) {
+    if beside(&["docker"], 4).is_some() {
+        build_image();
+        test();
     }
 }
 
-fn compose() {
-    let image = concat!("kvd:", env!("CARGO_PKG_VERSION"));
-    shell("mkdir -p .docker/cli-plugins; ln -sf $(command -v docker-compose) .docker/cli-plugins")
-        .ok();
-    shell(&format!("docker build -f deploy/Containerfile --build-arg PROGRAMS=prebuilt -t {image} .; docker save {image} >image.tar")).ok();
-    follow(commands_of_opening(COMPOSE));
-    shell("kvctl backup inspect prod.kvdbackup").ok();
-    assert_eq!(
-        follow(commands_of_chapter(COMPOSE, "Replace the secret")).trim(),
-        "red"
-    );
-    shell("docker compose -f deploy/compose.yaml down --volumes").ok();
+/// Kubernetes gets its images from Docker.
+fn on_kubernetes(ip_version: u8, test: impl FnOnce()) {
+    match beside(&["docker", "kubernetes"], ip_version).as_deref() {
+        Some("docker") => {
+            build_image();
+            build_old_image();
+            shell("cd $(dirname $(which etcdctl)); tar -ch etcdctl | docker import - etcdctl:1")
+                .ok();
+            shell("docker save kvd etcdctl >images.tar").ok();
+        }
+        Some(_) => {
+            shell("load_image images.tar; echo nameserver $NODE_IP >resolv.conf").ok();
+            shell("mount --bind resolv.conf /etc/resolv.conf").ok();
+            let _report = Report;
+            test();
+        }
+        None => {}
+    }
 }
 
-fn kubernetes() {
-    assert_page_is_current(
-        "../deploy/kubernetes.yaml",
-        &shell("helm template kvd deploy/helm --set existingSecret=kvd").ok(),
-    );
-    shell("load_image image.tar; echo nameserver 10.77.0.1 >resolv.conf; mount --bind resolv.conf /etc/resolv.conf").ok();
-    follow(commands_of_opening(KUBERNETES));
-    follow(commands_of_chapter(KUBERNETES, "Connect and back up"));
-    let secret = || shell("kubectl get secret kvd -o jsonpath={.data}").ok();
-    let (first_secret, pem) = (secret(), dir().join("app.pem"));
-    let options = ClientOptions {
-        endpoints: vec!["kvd-nodes.default.svc.cluster.local:7400".into()],
-        credentials: Some(Credentials::load_files(&pem, &pem, &pem).expect("one file has all")),
-        timeout: PATIENCE * 2,
-        ..ClientOptions::default()
-    };
-    let load = Load::with_options(options.clone(), 1, "k");
-    let settle = |voters| {
-        wait_for_voters(voters);
-        load.wait_for_each(20);
-    };
-    for line in [
-        "kubectl rollout restart statefulset kvd; kubectl rollout status statefulset kvd",
-        "kubectl delete pod --force --grace-period 0 $(kubectl exec kvd-0 -- kvctl leader | cut -f1)",
-        "kubectl delete pvc/data-kvd-0 pod/kvd-0",
-    ] {
-        shell(line).ok();
-        settle(3);
+/// Prints the pods and their logs if the test fails.
+struct Report;
+
+impl Drop for Report {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            let logs = "kubectl logs -l app.kubernetes.io/name --prefix --ignore-errors";
+            println!("{}", shell(&format!("kubectl get pods; {logs}")).text());
+        }
     }
-    assert!(
-        shell("kubectl logs kvd-0")
+}
+
+/// The command must fail with this reason, and change neither the pods nor their list of members.
+#[track_caller]
+fn assert_refused(line: &str, reason: &str) {
+    let state = || {
+        shell("kubectl get statefulsets,configmaps -o jsonpath='{.items[*].spec}{.items[*].data}'")
             .ok()
-            .contains("joining as a learner")
+    };
+    let before = state();
+    let ran = shell(line).expect_code(1);
+    assert!(
+        (ran.text() + &ran.stderr).contains(reason),
+        "{}",
+        ran.stderr
     );
-    for (chapter, voters) in [("Grow", 5), ("Shrink", 3)] {
-        follow(commands_of_chapter(KUBERNETES, chapter));
-        settle(voters);
-    }
-    shell("kubectl delete pods --all").ok();
-    settle(3);
-    let outcomes = load.finish();
-    println!(
-        "{} writes; failures: {:?}",
-        outcomes.written.len(),
-        outcomes.failures()
-    );
-    outcomes.check(&dump_with(options));
-    assert_eq!(secret(), first_secret);
-
-    shell("helm uninstall kvd --cascade foreground --wait; kubectl delete secret kvd").ok();
-    follow(commands_of_chapter(KUBERNETES, "Without Helm"));
-    wait_for_voters(3);
-    assert_eq!(
-        shell("kubectl exec kvd-2 -- kvctl get color").ok().trim(),
-        "red"
-    );
+    assert_eq!(state(), before);
 }
 
-fn wait_for_voters(count: usize) {
-    let line = format!(
-        "kubectl wait --for condition=Ready pod/kvd-{{0..{}}}; kubectl exec kvd-0 -- kvctl member list",
-        count - 1
-    );
-    eventually("all pods to vote", || {
-        shell(&line).text().matches("voter").count() == count
-    });
+fn upgrade(values: &str) -> String {
+    format!("helm upgrade kvd deploy/helm --reuse-values --set {values}")
 }

@@ -6,6 +6,7 @@
 mod addresses;
 mod bench;
 mod browser;
+mod chart;
 mod completion;
 mod container;
 mod deployments;

@@ -7,13 +7,13 @@ use kvd_tests::{Cluster, run_command};
 use serde_json::{Value, json};
 use test_tier::{need_programs, skip};
 
-const RULES: &str = include_str!("../../../deploy/prometheus.rules.yml");
+const RULES: &str = include_str!("../../../deploy/helm/prometheus.rules.yml");
 const RULE_TESTS: &str = include_str!("../../../deploy/prometheus.rules.test.yml");
 const GUIDE: &str = include_str!("../../../docs/guides/monitoring.md");
 const DASHBOARD: &str = include_str!("../../../deploy/grafana.json");
 
 /// Runs `promtool` in a directory with the rules and these files. It must succeed.
-fn promtool(words: &str, files: &[(&str, &str)], input: &[u8]) {
+pub(crate) fn promtool(words: &str, files: &[(&str, &str)], input: &[u8]) {
     let dir = tempfile::tempdir().expect("a directory for a test");
     for (name, text) in [("prometheus.rules.yml", RULES)].iter().chain(files) {
         fs::write(dir.path().join(name), text).expect("the test owns the directory");

@@ -32,7 +32,7 @@ Both ports then have the metrics above, and these for etcd's alert rules and das
 
 const ALERTS: &str = "## Alerts
 
-These are the rules of [`prometheus.rules.yml`](../../deploy/prometheus.rules.yml).
+These are the rules of [`prometheus.rules.yml`](../../deploy/helm/prometheus.rules.yml).
 
 | alert | fires if | for | what to do |
 |---|---|---|---|";
@@ -84,7 +84,7 @@ fn rows_of_alerts() -> String {
         let advice = field("description: ").expect("advice").trim_matches('"');
         format!("| `{name}` | `{condition}` | {time} | {advice} |\n")
     };
-    let rules = include_str!("../../../../deploy/prometheus.rules.yml");
+    let rules = include_str!("../../../../deploy/helm/prometheus.rules.yml");
     rules.split("- alert: ").skip(1).map(row).collect()
 }
 

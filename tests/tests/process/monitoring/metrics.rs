@@ -81,7 +81,7 @@ fn metrics_follow_the_work_and_rules_and_dashboard_use_existing_ones() {
         );
     }
 
-    let rules = include_str!("../../../../deploy/prometheus.rules.yml");
+    let rules = include_str!("../../../../deploy/helm/prometheus.rules.yml");
     let dashboard = include_str!("../../../../deploy/grafana.json");
     let dashboard: Value = serde_json::from_str(dashboard).expect("the dashboard is JSON");
     let panels = dashboard["panels"].as_array().expect("a list").iter();

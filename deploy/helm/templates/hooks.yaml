@@ -1,0 +1,52 @@
+{{- /*
+Helm renders nothing for a rollback, so each revision has a job that compares it with what runs. An
+upgrade that cannot do harm needs no job, and so nothing can hold it up.
+*/ -}}
+{{- $name := include "kvd.name" . -}}
+{{- $job := print (include "kvd.shortName" .) "-prepare" -}}
+{{- $live := include "kvd.live" . | fromYaml -}}
+{{- $secret := include "kvd.secret" . -}}
+{{- $memory := include "kvd.memory" . -}}
+{{- $file := (.Values.fromBackup).file -}}
+
+{{- $isNeeded := not $live -}}
+{{- with $live -}}
+  {{- $hasLessMemory := lt (include "kvd.bytes" $memory | int64) (include "kvd.bytes" .memory | int64) -}}
+  {{- $isNeeded = or (lt (int $.Values.replicas) (int .replicas)) $hasLessMemory (ne $secret (toString .secret)) -}}
+{{- end -}}
+
+{{- $selector := printf "app.kubernetes.io/name=%s,app.kubernetes.io/instance=%s" (include "kvd.app" .) .Release.Name -}}
+{{- $args := list "prepare" $name "--selector" $selector "--replicas" (toString .Values.replicas) "--memory" $memory "--secret" $secret -}}
+{{- $rules := list (list "apps" "statefulsets" "list") (list "apps" "controllerrevisions" "get") (list "" "persistentvolumeclaims" "list") -}}
+
+{{- if not (or .Values.existingSecret .Values.certificates) -}}
+  {{- $args = append $args "--make-secret" -}}
+  {{- $rules = append $rules (list "" "secrets" "get, create, patch" $secret) -}}
+{{- end -}}
+
+{{- if and (.Values.backup).schedule (not (.Values.backup).existingClaim) -}}
+  {{- $claim := include "kvd.backupClaim" . -}}
+  {{- $args = concat $args (list "--make-claim" (include "kvd.newBackupClaim" . | fromYaml | toJson)) -}}
+  {{- $rules = append $rules (list "" "persistentvolumeclaims" "get, create, patch" $claim) -}}
+  {{- $isNeeded = or $isNeeded (not (lookup "v1" "PersistentVolumeClaim" .Release.Namespace $claim)) -}}
+{{- end -}}
+
+{{- if $file -}}
+  {{- with ((include "kvd.restoreVolume" . | fromJson).persistentVolumeClaim).claimName -}}
+    {{- $args = concat $args (list "--need-claim" .) -}}
+    {{- $rules = append $rules (list "" "persistentvolumeclaims" "get" .) -}}
+  {{- end -}}
+{{- end -}}
+
+{{- $always := list "pre-install" "pre-rollback" -}}
+{{- $events := $isNeeded | ternary (append $always "pre-upgrade") $always -}}
+{{ include "kvd.account" (dict "root" . "name" $job "rules" $rules "annotations" (include "kvd.hook" (list $events 0) | fromYaml)) }}
+---
+{{ include "kvd.hookJob" (dict "root" . "name" $job "account" $job "args" $args "annotations" (include "kvd.hook" (list $events 1) | fromYaml)) }}
+
+{{- if $file }}
+{{- $events = empty $live | ternary $events $always }}
+{{- $inspect := dict "root" . "name" (print (include "kvd.shortName" .) "-inspect") "annotations" (include "kvd.hook" (list $events 2) | fromYaml) }}
+---
+{{ include "kvd.hookJob" (merge $inspect (dict "args" (list "inspect" (print "/backup/" $file)) "volume" (include "kvd.restoreVolume" .) "readOnly" true)) }}
+{{- end }}

@@ -1,0 +1,81 @@
+//! The image and the Compose file.
+
+use kvd_tests::{commands_of_chapter, commands_of_opening, eventually};
+
+use super::{IMAGE, ROOT, UPGRADE, build_old_image, follow, on_docker, shell};
+
+const COMPOSE: &str = "guides/compose.md";
+const CONTAINERS: &str = include_str!("../../../../docs/guides/containers.md");
+
+/// Nothing can be pulled, so the image of Rust is made here. Its `cargo` copies the programs.
+const MAKE_RUST_IMAGE: &str = r#"
+    for name in sh bash install strip ldd grep mkdir ln; do
+        install -D $(which $name) rust/bin/$name
+        for file in $(ldd $(which $name) | grep -o '/[^ ]*'); do install -D $file rust$file; done
+    done
+    cp -r target/image/* rust; rm -r target
+    echo 'install -Dt target/release /bin/kvd /bin/kvctl' >rust/bin/cargo; chmod +x rust/bin/cargo
+    tar -cC rust . | docker import - $(grep -o 'docker.io/[^ ]*' deploy/Containerfile)"#;
+
+#[test]
+fn compose_starts_replaces_its_secret_and_upgrades() {
+    on_docker(|| {
+        let down = "docker compose -f deploy/compose.yaml down --volumes";
+        shell("mkdir -p .docker/cli-plugins; ln -s $(which docker-compose) .docker/cli-plugins")
+            .ok();
+        follow(commands_of_opening(COMPOSE));
+        shell("kvctl backup inspect prod.kvdbackup").ok();
+        assert_eq!(
+            shell("stat -c %a app.pem prod.kvdbackup").ok(),
+            "600\n600\n"
+        );
+        assert_eq!(
+            follow(commands_of_chapter(COMPOSE, "Replace the secret")).trim(),
+            "red"
+        );
+        shell(down).ok();
+
+        build_old_image();
+        shell("docker compose -f old/deploy/compose.yaml run --rm kvctl set color blue").ok();
+        follow(commands_of_chapter(UPGRADE, "With Compose"));
+        assert_eq!(
+            shell("docker ps --format {{.Image}}").ok(),
+            format!("{IMAGE}\n").repeat(3)
+        );
+        assert_eq!(
+            shell("docker compose -p kvd exec -T n3 kvctl get color")
+                .ok()
+                .trim(),
+            "blue"
+        );
+        shell(down).ok();
+    });
+}
+
+#[test]
+fn old_builder_makes_an_image_that_serves_in_one_line() {
+    on_docker(|| {
+        let line = |start| CONTAINERS.lines().find(|it| it.starts_with(start)).unwrap();
+        // Some sources are links.
+        let export = format!("docker build -f - -o context {ROOT:?} <<<$'FROM scratch\\nCOPY . /'");
+        assert_eq!(shell(&format!("{export}; find context -xtype l")).ok(), "");
+        shell(MAKE_RUST_IMAGE).ok();
+        shell(&format!(
+            "docker rmi {IMAGE}; DOCKER_BUILDKIT=0 {}",
+            line("docker build")
+        ))
+        .ok();
+        for (words, program) in [
+            ("--version", "kvd "),
+            ("kvd version", "kvd "),
+            ("/bin/kvctl --version", "kvctl "),
+        ] {
+            let version = shell(&format!("docker run --rm {IMAGE} {words}")).ok();
+            assert!(version.starts_with(program), "{version}");
+        }
+        shell(&line("docker run").replace("--rm", "--rm -d --name one -m 128m -u 1234")).ok();
+        eventually("a write", || shell("etcdctl put color red").code == 0);
+        assert!(shell("docker logs one").ok().contains("this node is open"));
+        shell("docker stop one").ok();
+    });
+}
