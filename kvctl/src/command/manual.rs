@@ -54,7 +54,9 @@ fn write_manual(dir: &Path) -> io::Result<usize> {
     Man::new(help::first_page()).generate_to(dir)?;
     let mut root = help::command();
     root.build();
-    let pages = root.get_subcommands().map(|it| write_pages(it, dir));
+    // Only the Helm chart runs its jobs.
+    let for_users = root.get_subcommands().filter(|it| it.get_name() != "chart");
+    let pages = for_users.map(|it| write_pages(it, dir));
     pages.sum::<io::Result<usize>>().map(|pages| pages + 1)
 }
 
