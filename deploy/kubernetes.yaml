@@ -48,7 +48,7 @@ data:
       securityContext: {"fsGroup":65532,"fsGroupChangePolicy":"OnRootMismatch","runAsNonRoot":true,"seccompProfile":{"type":"RuntimeDefault"}}
       containers:
         - name: kvd
-          command: [kvd, recover, apply, /data, --confirm, "kvd"]
+          command: [kvd, recover, apply, /data, --require-all, --confirm, "kvd"]
           image: "kvd:0.1.3"
           securityContext: {"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true}
           resources: {"limits":{"memory":"1Gi"},"requests":{"cpu":"100m","memory":"1Gi"}}

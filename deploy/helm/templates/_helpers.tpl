@@ -92,7 +92,8 @@ metadata:
 {{/* What runs, as YAML. It is empty before an install, and for tools that only render. */}}
 {{- define "kvd.live" -}}
 {{- with (lookup "apps/v1" "StatefulSet" .Release.Namespace (include "kvd.name" .)).spec }}
-replicas: {{ .replicas }}
+{{- $members := lookup "v1" "ConfigMap" $.Release.Namespace (include "kvd.name" $) | dig "data" "KVD_CLUSTER_MEMBERS" "" }}
+replicas: {{ splitList "," $members | len | max .replicas }}
 claim: {{ (first (.volumeClaimTemplates | default list)).spec | toJson }}
 {{- range .template.spec.volumes }}
 {{- if eq .name "secret" }}
@@ -110,4 +111,11 @@ backup: {{ trimPrefix "/backup/" .value | quote }}
 {{- end }}
 {{- end }}
 {{- end }}
+{{- end }}
+
+{{/* Empty unless one of the pods has a volume. */}}
+{{- define "kvd.volumes" -}}
+{{- range until (int .Values.replicas) -}}
+{{ lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" (include "kvd.name" $) .) | dig "metadata" "name" "" }}
+{{- end -}}
 {{- end }}

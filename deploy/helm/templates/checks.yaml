@@ -15,11 +15,10 @@
   {{- end -}}
 {{- end -}}
 
-{{- $hasVolumes := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" $name) -}}
 {{- if and (.Values.fromBackup).volume (not $file) (or .Release.IsInstall (not (lookup "v1" "ConfigMap" .Release.Namespace $name))) -}}
   {{- fail "fromBackup.volume needs fromBackup.file" -}}
 {{- end -}}
-{{- if and $file $hasVolumes (ne $file ($live.backup | default "")) -}}
+{{- if and $file (include "kvd.volumes" .) (ne $file ($live.backup | default "")) -}}
   {{- fail (printf "the pods would keep their data, and ignore fromBackup.file: unset it, restore under another name, or uninstall the release and delete the claims data-%s-N" $name) -}}
 {{- end -}}
 

@@ -21,7 +21,7 @@
 # A Job cannot change, so each change gives it another name. So does a restore.
 apiVersion: batch/v1
 kind: Job
-{{ include "kvd.metadata" (dict "root" . "name" (printf "%s-%.8s" $name (print $pod (.Values.fromBackup).file | sha256sum))) }}
+{{ include "kvd.metadata" (dict "root" . "name" (printf "%s-%.8s" $name (print $pod (empty (.Values.fromBackup).file | ternary 0 .Release.Revision) | sha256sum))) }}
 spec:
   template:
     {{- $pod | nindent 4 }}

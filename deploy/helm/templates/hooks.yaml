@@ -8,16 +8,17 @@ upgrade that cannot do harm needs no job, and so nothing can hold it up.
 {{- $secret := include "kvd.secret" . -}}
 {{- $memory := include "kvd.memory" . -}}
 {{- $file := (.Values.fromBackup).file -}}
+{{- $restores := and $file (not (include "kvd.volumes" .)) | empty | not -}}
 
 {{- $isNeeded := not $live -}}
 {{- with $live -}}
   {{- $hasLessMemory := lt (include "kvd.bytes" $memory | int64) (include "kvd.bytes" .memory | int64) -}}
-  {{- $isNeeded = or (lt (int $.Values.replicas) (int .replicas)) $hasLessMemory (ne $secret (toString .secret)) -}}
+  {{- $isNeeded = or $restores (lt (int $.Values.replicas) (int .replicas)) $hasLessMemory (ne $secret (toString .secret)) -}}
 {{- end -}}
 
 {{- $selector := printf "app.kubernetes.io/name=%s,app.kubernetes.io/instance=%s" (include "kvd.app" .) .Release.Name -}}
 {{- $args := list "prepare" $name "--selector" $selector "--replicas" (toString .Values.replicas) "--memory" $memory "--secret" $secret -}}
-{{- $rules := list (list "apps" "statefulsets" "list") (list "apps" "controllerrevisions" "get") (list "" "persistentvolumeclaims" "list") -}}
+{{- $rules := list (list "apps" "statefulsets" "list") (list "apps" "controllerrevisions" "get") (list "" "persistentvolumeclaims, pods" "list") (list "" "configmaps" "get" $name) -}}
 
 {{- if not (or .Values.existingSecret .Values.certificates) -}}
   {{- $args = append $args "--make-secret" -}}
@@ -45,7 +46,7 @@ upgrade that cannot do harm needs no job, and so nothing can hold it up.
 {{ include "kvd.hookJob" (dict "root" . "name" $job "account" $job "args" $args "annotations" (include "kvd.hook" (list $events 1) | fromYaml)) }}
 
 {{- if $file }}
-{{- $events = empty $live | ternary $events $always }}
+{{- $events = $restores | ternary $events $always }}
 {{- $inspect := dict "root" . "name" (print (include "kvd.shortName" .) "-inspect") "annotations" (include "kvd.hook" (list $events 2) | fromYaml) }}
 ---
 {{ include "kvd.hookJob" (merge $inspect (dict "args" (list "inspect" (print "/backup/" $file)) "volume" (include "kvd.restoreVolume" .) "readOnly" true)) }}

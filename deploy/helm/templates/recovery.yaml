@@ -20,7 +20,7 @@ data:
       {{- include "kvd.pod" . | nindent 6 }}
       containers:
         - name: kvd
-          command: [kvd, recover, apply, /data, --confirm, {{ include "kvd.clusterName" . | quote }}]
+          command: [kvd, recover, apply, /data, --require-all, --confirm, {{ include "kvd.clusterName" . | quote }}]
           {{- include "kvd.node" (dict "root" . "nodeName" "value: SURVIVOR") | nindent 10 }}
           volumeMounts:
             {{- include "kvd.nodeMounts" . | nindent 12 }}

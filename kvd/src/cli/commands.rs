@@ -197,6 +197,9 @@ pub(crate) enum RecoverCommand {
         /// is lost.
         #[arg(long, value_name = "NAMES", value_delimiter = ',')]
         abandon: Vec<String>,
+        /// Refuse unless each other member answers, or an empty node in its place.
+        #[arg(long, conflicts_with = "abandon")]
+        require_all: bool,
         /// Where the key is.
         #[command(flatten)]
         key: AskingKey,

@@ -29,12 +29,16 @@ pub(crate) fn run(
             dirs,
             confirm,
             abandon,
+            require_all,
             key,
         } => {
             let mut survivors = plan_with(&dirs, &Machines::new(), key.config.as_deref())?;
             print(&survivors.text())?;
             survivors.abandon(abandon)?;
             survivors.check_members()?;
+            if require_all {
+                survivors.check_all_answer()?;
+            }
             let is_typed = confirm.is_none();
             check_name(&survivors, confirm)?;
             if is_typed {

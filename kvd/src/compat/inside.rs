@@ -59,6 +59,7 @@ pub(crate) mod lost_quorum {
                 dirs,
                 confirm,
                 abandon: Vec::new(),
+                require_all: false,
                 key,
             },
         };

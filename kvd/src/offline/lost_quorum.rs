@@ -112,6 +112,20 @@ impl Survivors {
         obstacle.map_or(Ok(()), |obstacle| Err(self.refusal(obstacle)))
     }
 
+    /// Checks that no member is silent. Such a one may only be down, and have more writes.
+    pub(crate) fn check_all_answer(&self) -> Result<(), Failure> {
+        let silent = self.answers.names(|reply| !reply.is_running());
+        if silent.is_empty() {
+            return Ok(());
+        }
+        let what = format!(
+            "no answer from {}: nothing was changed",
+            print::list(&silent)
+        );
+        let help = "start each with its data, or without if that is lost for good";
+        Err(Failure::new(ExitCode::Usage, what).with_help(help))
+    }
+
     /// The names of the members that run, as a list for people. `None` if no member runs.
     pub(crate) fn running(&self) -> Option<String> {
         let names = self.answers.names(Reply::is_running);

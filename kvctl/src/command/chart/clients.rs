@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use kvd_api::protocol::Consistency;
-use kvd_api::rights::Denials;
+use kvd_api::rights::{Denials, RightsTable};
 use raft_net::Credentials;
 use raft_net::pki::{CERTIFICATE_DAYS, CertificateFacts, SharedSecret};
 use serde_json::Value;
@@ -24,7 +24,7 @@ struct Issuer<'a> {
     /// Name of the stateful set.
     owner: &'a str,
     shared: SharedSecret,
-    denials: Denials,
+    rights: RightsTable,
     session: Session,
     global: &'a Global,
 }
@@ -46,7 +46,7 @@ pub(super) async fn run(owner: &str, clients: &[String], global: &Global) -> Res
     let issuer = Issuer {
         owner,
         shared,
-        denials: Denials::of(rights.denial_entries()),
+        rights,
         session,
         global,
     };
@@ -66,6 +66,10 @@ impl Issuer<'_> {
         let (client, name) = entry
             .rsplit_once('=')
             .ok_or_else(|| Fault::usage("expected CLIENT=SECRET"))?;
+        if self.rights.denied.contains_key(client) {
+            let help = format!("take it off the list, or run kvctl cert allow {client}");
+            return Err(Fault::no(format!("the client of {name} is revoked")).with_help(help));
+        }
         let new = issue(&self.shared, client, name, self.owner)?;
         let wanted =
             Contents::of(&new).ok_or_else(|| Fault::no("the new certificate is not valid"))?;
@@ -79,7 +83,8 @@ impl Issuer<'_> {
             let certificate = present
                 .as_ref()
                 .and_then(|it| Certificate::of(&it.certificate));
-            if certificate.is_some_and(|it| it.denial(&self.denials).is_some()) {
+            let denials = Denials::of(self.rights.denial_entries());
+            if certificate.is_some_and(|it| it.denial(&denials).is_some()) {
                 let what = format!("the certificate in {name} is revoked");
                 let help = "take the client off the list, or delete the Secret for a new one";
                 return Err(Fault::no(what).with_help(help));

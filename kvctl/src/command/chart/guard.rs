@@ -9,8 +9,8 @@ use crate::fault::Fault;
 
 /// What counts of a stateful set.
 pub(super) struct Pods {
-    name: String,
-    replicas: u64,
+    pub(super) name: String,
+    pub(super) replicas: u64,
     memory_bytes: u64,
     secret: String,
 }

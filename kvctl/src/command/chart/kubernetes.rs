@@ -30,6 +30,14 @@ pub(super) const SECRETS: Kind = Kind {
     group: "api",
     plural: "secrets",
 };
+pub(super) const PODS: Kind = Kind {
+    group: "api",
+    plural: "pods",
+};
+pub(super) const CONFIG_MAPS: Kind = Kind {
+    group: "api",
+    plural: "configmaps",
+};
 pub(super) const CLAIMS: Kind = Kind {
     group: "api",
     plural: "persistentvolumeclaims",

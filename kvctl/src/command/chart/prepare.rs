@@ -3,11 +3,13 @@
 //! What it makes is in no revision, so no rollback can change it.
 
 use raft_net::pki::SharedSecret;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::access;
 use super::guard::{Change, Pods};
-use super::kubernetes::{CLAIMS, REVISIONS, SECRETS, STATEFUL_SETS, name_of, new_secret};
+use super::kubernetes::{
+    CLAIMS, CONFIG_MAPS, PODS, REVISIONS, SECRETS, STATEFUL_SETS, name_of, new_secret,
+};
 use crate::cli::{Global, PrepareArgs};
 use crate::command::budget;
 use crate::fault::Fault;
@@ -18,12 +20,7 @@ pub(super) const UNCHANGED: &str = "nothing was changed; if helm history shows p
 
 pub(super) async fn run(args: &PrepareArgs, global: &Global) -> Result<(), Fault> {
     let sets = STATEFUL_SETS.list(&args.selector).await?;
-    let same = sets.iter().find(|set| name_of(set) == args.name);
-    let next = Pods::of_args(args)?;
-    let checked = match same.or(sets.first()) {
-        Some(set) => check(set, next, global).await,
-        None => next.check_claims(CLAIMS.list(&args.selector).await?.iter().map(name_of)),
-    };
+    let checked = check(args, &sets, global).await;
     checked.map_err(|fault| fault.with_known(UNCHANGED))?;
     if let Some(claim) = &args.need_claim
         && CLAIMS.get(claim).await?.is_none()
@@ -49,13 +46,42 @@ pub(super) async fn run(args: &PrepareArgs, global: &Global) -> Result<(), Fault
     Ok(())
 }
 
-async fn check(set: &Value, next: Pods, global: &Global) -> Result<(), Fault> {
+async fn check(args: &PrepareArgs, sets: &[Value], global: &Global) -> Result<(), Fault> {
+    let next = Pods::of_args(args)?;
+    let same = sets.iter().find(|set| name_of(set) == args.name);
+    if let Some(set) = same.or(sets.first()) {
+        return check_change(set, next, global).await;
+    }
+    next.check_claims(CLAIMS.list(&args.selector).await?.iter().map(name_of))?;
+    match PODS.list(&args.selector).await?.iter().find_map(former_set) {
+        Some(set) => check_change(&set, next, global).await,
+        None => Ok(()),
+    }
+}
+
+/// The stateful set of a pod that runs without it, as during a recovery.
+fn former_set(pod: &Value) -> Option<Value> {
+    let name = pod["spec"]["subdomain"].as_str()?.strip_suffix("-nodes")?;
+    pod["metadata"]["deletionTimestamp"].is_null().then(|| {
+        json!({
+            "metadata": {"name": name, "namespace": pod["metadata"]["namespace"]},
+            "spec": {"replicas": 0, "template": pod},
+        })
+    })
+}
+
+async fn check_change(set: &Value, next: Pods, global: &Global) -> Result<(), Fault> {
     let namespace = set["metadata"]["namespace"].as_str().unwrap_or_default();
     let rolled_out = match set["status"]["currentRevision"].as_str() {
         Some(name) => REVISIONS.get(name).await?,
         None => None,
     };
-    let live = Pods::of_set(set, rolled_out.as_ref())?;
+    let mut live = Pods::of_set(set, rolled_out.as_ref())?;
+    // `kubectl scale` takes pods away, but no members.
+    let settings = CONFIG_MAPS.get(&next.name).await?.unwrap_or_default();
+    if let Some(members) = settings["data"]["KVD_CLUSTER_MEMBERS"].as_str() {
+        live.replicas = live.replicas.max(members.split(',').count() as u64);
+    }
     let change = Change { live, next };
     change.check_names()?;
     if !change.lowers_replicas() && !change.lowers_memory() {

@@ -62,13 +62,20 @@ fn member_that_missed_a_replacement_follows_the_new_node() {
 fn empty_majority_waits_until_the_survivor_is_recovered() {
     let mut cluster = founded();
     cluster.nodes.clear();
+    let refusal = cluster
+        .run(1, "kvd recover apply n1 --confirm kvd --require-all")
+        .expect_code(2)
+        .stderr;
+    assert!(refusal.contains("no answer from n2"), "{refusal}");
     cluster.wipe(&[2, 3]);
     cluster.start(&[2, 3]);
     cluster.nodes[&2].wait_for_note("no cluster is founded while a node may have data: n1");
     cluster.start(&[1]);
     cluster.nodes[&2].wait_for_note("the cluster exists, but no leader answers");
     cluster.nodes.remove(&1);
-    let report = cluster.run(1, "kvd recover apply n1 --confirm kvd").ok();
+    let report = cluster
+        .run(1, "kvd recover apply n1 --confirm kvd --require-all")
+        .ok();
     assert!(report.contains("they join by themselves"), "{report}");
     assert!(!report.contains("did not answer"), "{report}");
     cluster.start(&[1]);

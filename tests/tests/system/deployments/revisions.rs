@@ -119,7 +119,7 @@ fn too_few_pods_and_too_little_memory_are_refused() {
 }
 
 #[test]
-fn more_pods_and_more_memory_need_no_node() {
+fn without_nodes_only_more_pods_and_more_memory_pass() {
     on_kubernetes(4, || {
         // No machine has room for these pods.
         shell("helm install kvd deploy/helm --set cpu=1000").ok();
@@ -130,6 +130,18 @@ fn more_pods_and_more_memory_need_no_node() {
         assert_eq!(
             shell("kubectl get statefulset kvd -o jsonpath={.spec.replicas}").ok(),
             "5"
+        );
+
+        shell("kubectl delete statefulset kvd --cascade=orphan").ok();
+        assert_refused(&upgrade("memory=64Mi"), "cannot be checked");
+        shell(&(upgrade("replicas=5") + "; kubectl scale statefulset kvd --replicas 0")).ok();
+        shell("kubectl delete pvc data-kvd-0").ok();
+        assert_refused(&upgrade("replicas=1"), "cannot be checked");
+        assert_refused(&upgrade("fromBackup.file=a"), "would keep their data");
+        shell("kubectl delete pvc --all").ok();
+        assert_refused(
+            &upgrade("fromBackup.file=a,fromBackup.volume.emptyDir.medium=Memory"),
+            "the directory is empty",
         );
     });
 }
