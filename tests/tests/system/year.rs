@@ -267,6 +267,11 @@ fn no_request_fails_until_the_majority_is_lost() {
 
         let mut others = GUIDES.map(|name| commands_of_page(&guide(name))).concat();
         others.retain(|typed| !operator.typed.contains(typed));
+        // `deployments.rs` runs these.
+        for chapter in ["With Helm", "With Compose"] {
+            let elsewhere = commands_of_chapter(&guide("upgrade"), chapter);
+            others.retain(|typed| !elsewhere.contains(typed));
+        }
         assert_eq!(others, [], "commands of the guides that were not run");
     });
 }

@@ -66,9 +66,16 @@ fn every_listener_in_the_settings_has_its_ways() {
         .lines()
         .filter_map(|line| line.strip_prefix("| `")?.split('`').next());
     let keys = Vec::from_iter(keys.filter(|key| key.contains("listen") || key.contains("socket")));
+    // The port for metrics serves no key; `monitoring/plain_port.rs` shows that.
     assert_eq!(
         keys,
-        ["node.listen", "node.socket", "http.listen", "etcd.listen"]
+        [
+            "node.listen",
+            "node.socket",
+            "http.listen",
+            "http.metrics_listen",
+            "etcd.listen"
+        ]
     );
 }
 
