@@ -107,7 +107,7 @@ pub(super) fn run_one(args: &DevArgs, is_open: bool) -> Result<(), Failure> {
     let cluster = Cluster::start(home.path(), 1, ports, Faults::default())?;
     banner::print_addresses(&cluster);
     if is_open {
-        say!(Warning: "warning: this node is open: whoever reaches its etcd port can read and write all keys");
+        say!(Warning: "warning: this node is open: any client of its etcd port can read and write all keys");
     }
     let shell = Shell::new(cluster, signals.interrupt())?;
     let outcome = output::check().map(|()| signals.wait());

@@ -79,7 +79,7 @@ impl Issuer<'_> {
                 return Err(Fault::no(what).with_help("delete it, or choose another secretName"));
             }
             let present = Contents::of(&old);
-            // Whoever has revoked it decides whether the readers of this Secret get another one.
+            // A renewal would let the readers of this Secret in again after a revocation.
             let certificate = present
                 .as_ref()
                 .and_then(|it| Certificate::of(&it.certificate));
