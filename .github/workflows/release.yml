@@ -74,7 +74,11 @@ jobs:
         with:
           path: target/dist
           merge-multiple: true
-      - name: Publish the image
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: tests/go/go.mod
+          cache: false
+      - name: Publish the images
         run: |
           image=ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
@@ -84,8 +88,13 @@ jobs:
             docker build -f deploy/Containerfile --build-arg PROGRAMS=prebuilt --platform "linux/$arch" \
               --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" -t "$image-$arch" .
             docker push "$image-$arch"
+            GOARCH=$arch deploy/etcd-files target/etcd-image
+            docker build -f deploy/etcd.Containerfile --build-arg PROGRAMS=prebuilt --build-arg "KVD=$image-$arch" \
+              --platform "linux/$arch" -t "$image-etcd-$arch" .
+            docker push "$image-etcd-$arch"
           done
           docker buildx imagetools create -t "$image" "$image-amd64" "$image-arm64"
+          docker buildx imagetools create -t "$image-etcd" "$image-etcd-amd64" "$image-etcd-arm64"
       - name: Publish the chart, with that image as its default
         run: |
           sed -i "s|^  repository: kvd$|  repository: ghcr.io/${GITHUB_REPOSITORY,,}|" deploy/helm/values.yaml

@@ -13,10 +13,12 @@ mod tests;
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
+use std::path::PathBuf;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command, FromArgMatches as _};
+use kvd_client::node_dir;
 
 use crate::cli::{Cli, help};
 
@@ -44,8 +46,8 @@ const SYNONYMS: &[(&str, &[&str])] = &[
 ];
 
 /// The commands of `kvd` that `kvctl` does not have, besides `restore`.
-const OF_KVD: [&str; 8] = [
-    "config", "demo", "dev", "install", "join", "recover", "run", "wal",
+const OF_KVD: [&str; 9] = [
+    "config", "demo", "dev", "etcd", "install", "join", "recover", "run", "wal",
 ];
 
 /// Parses a command line, whose first word is the program's name. `warn` is told if the line may
@@ -60,6 +62,19 @@ pub(crate) fn parse(
     cli.global.has_timeout = matches.value_source("timeout") != Some(ValueSource::DefaultValue);
     if matches.value_source("output") == Some(ValueSource::EnvVariable) {
         export_format::override_variable(&mut cli);
+    }
+    // These two read the files in the directories.
+    if !cli.global.dirs.is_empty() && !matches!(matches.subcommand_name(), Some("timeline" | "why"))
+    {
+        let is_typed = |id| matches.value_source(id) == Some(ValueSource::CommandLine);
+        if is_typed("endpoints") || is_typed("context") {
+            return Err(root.error(
+                ErrorKind::ArgumentConflict,
+                "--data-dir excludes --endpoints and --context",
+            ));
+        }
+        let socket = |dir: &PathBuf| format!("unix:{}", dir.join(node_dir::SOCKET).display());
+        cli.global.endpoints = cli.global.dirs.iter().map(socket).collect();
     }
     if let Some(warning) = ignored::warning(&root, &matches, &cli) {
         warn(&warning);

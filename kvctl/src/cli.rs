@@ -84,6 +84,10 @@ pub(crate) struct Global {
     /// The cluster to talk to, by its name in `kvctl context list`.
     #[arg(long, global = true, env = "KVCTL_CONTEXT", value_name = "NAME")]
     pub(crate) context: Option<String>,
+    /// Use the admin socket in this directory: that of a node, or the one given to `kvd etcd`.
+    // `timeline` and its kin have an option of the same name and type, which takes its place.
+    #[arg(long = "data-dir", global = true, value_name = "DIR")]
+    pub(crate) dirs: Vec<PathBuf>,
     /// Output format; by default table on a terminal, and plain otherwise.
     #[arg(short, long, global = true, env = "KVCTL_OUTPUT", value_enum, default_value_t = Format::Auto, hide_default_value = true, value_name = "FORMAT")]
     pub(crate) output: Format,

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use kvd_api::protocol::Consistency as WireConsistency;
 use kvd_client::client::{CertificateFiles, Client, ClientOptions, Routes, Seeds};
 use kvd_client::contexts::{self, Context, ContextError, KnownContext, KnownContexts};
+use kvd_client::node_dir::SOCKET;
 use raft_net::{Access, CredentialError, Credentials};
 
 use crate::cli::{Consistency, Global};
@@ -263,13 +264,9 @@ fn socket_in_environment() -> Option<PathBuf> {
             .filter(|it| !it.is_empty())
             .map(PathBuf::from)
     };
-    variable("KVD_NODE_SOCKET").or_else(|| {
-        Some(
-            variable("KVD_CONFIG")
-                .filter(|it| it.is_dir())?
-                .join("kvd.sock"),
-        )
-    })
+    let of_node = variable("KVD_CONFIG").filter(|it| it.is_dir());
+    let of_etcd = variable("ETCD_DATA_DIR").filter(|it| it.join(SOCKET).exists());
+    variable("KVD_NODE_SOCKET").or_else(|| Some(of_node.or(of_etcd)?.join(SOCKET)))
 }
 
 fn admin_socket() -> PathBuf {

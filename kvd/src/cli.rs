@@ -1,6 +1,7 @@
 //! The program `kvd`: parses arguments, runs a command, returns an exit code.
 
 mod args;
+mod as_etcd;
 pub(crate) mod commands;
 pub(crate) mod demo;
 mod install;
@@ -52,6 +53,9 @@ pub fn main_with(release: fn()) -> std::process::ExitCode {
 
 #[doc(hidden)]
 pub fn main_with_allocator(allocator: Allocator) -> std::process::ExitCode {
+    if let Some(words) = as_etcd::words_of_process() {
+        return as_etcd::main(&words, allocator);
+    }
     let program = Program::from_process();
     let filter = program.log.as_deref().filter(|it| !it.is_empty());
     let filter = filter.unwrap_or(default_filter(&program.command));
@@ -70,16 +74,18 @@ pub fn main_with_allocator(allocator: Allocator) -> std::process::ExitCode {
             );
             REMOVED.into()
         }
-        Err(failure) => {
-            let message = match logging.is_for_person() {
-                true => Report::of(&failure, &task).render(logging.has_colour()),
-                false => failure.to_string(),
-            };
-            // Always at the end, independent of the log filter.
-            logging.say(Level::ERROR, &message);
-            failure.code.into()
-        }
+        Err(failure) => fail(&failure, &task, &logging),
     }
+}
+
+fn fail(failure: &Failure, task: &Task, logging: &Logging) -> std::process::ExitCode {
+    let message = match logging.is_for_person() {
+        true => Report::of(failure, task).render(logging.has_colour()),
+        false => failure.to_string(),
+    };
+    // Always at the end, independent of the log filter.
+    logging.say(Level::ERROR, &message);
+    failure.code.into()
 }
 
 /// The shell of a demo is easier to read without the log lines of its nodes. Small network buffers
@@ -95,9 +101,13 @@ fn default_filter(command: &Command) -> &'static str {
     }
 }
 
-fn run(command: Command, logging: &Logging, allocator: Allocator) -> Result<Ended, Failure> {
+fn handle_unreadable_pages() -> Result<(), Failure> {
     raft_log::exit_on_unreadable_pages()
-        .map_err(|error| Failure::start("the SIGBUS handler", &error))?;
+        .map_err(|error| Failure::start("the SIGBUS handler", &error))
+}
+
+fn run(command: Command, logging: &Logging, allocator: Allocator) -> Result<Ended, Failure> {
+    handle_unreadable_pages()?;
     match command {
         Command::Run {
             node,
@@ -107,6 +117,12 @@ fn run(command: Command, logging: &Logging, allocator: Allocator) -> Result<Ende
             let wait_for_data = wait_for_data.unwrap_or_default();
             let ended = service::run(sources, loaded, wait_for_data, logging, allocator);
             return ended.map_err(node_files::name_owner);
+        }
+        Command::Etcd { .. } => {
+            return Err(Failure::new(
+                ExitCode::Usage,
+                "`etcd` must be the first word; set KVD_LOG or KVD_LOG_FORMAT for the log",
+            ));
         }
         Command::Demo { args, conditions } => demo::run_under(&args, &conditions)?,
         Command::Dev { args, open } => demo::run_one(&args, open)?,

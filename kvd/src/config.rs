@@ -3,6 +3,7 @@
 //! [`Config::load`] reads all layers and reports every problem at once, each with file, line and
 //! caret ([`ConfigError::render`]). The table of keys is [`key::KEYS`].
 
+mod as_etcd;
 mod cgroup;
 mod check;
 pub mod key;
@@ -18,6 +19,7 @@ pub mod unit;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvd_client::node_dir;
@@ -26,6 +28,7 @@ use raft_net::{Access, ClusterId};
 pub use problem::{ConfigError, Invalid, Origin, Problem};
 pub use show::default_file;
 
+pub(crate) use as_etcd::{AsEtcd, EtcdPort};
 pub(crate) use check::SOCKET_PATH_BYTES_MAX;
 pub(crate) use kvd_core::budget::{Budget, TooSmall, mebibytes};
 pub(crate) use memory::FoundBudget;
@@ -83,6 +86,7 @@ pub struct Config {
     pub recorder_bytes: u64,
     /// `None` for a node that has joined with a bundle.
     pub(crate) self_start: Option<SelfStart>,
+    pub(crate) as_etcd: Option<Arc<AsEtcd>>,
 }
 
 /// `[cluster]`
@@ -299,7 +303,7 @@ impl Places {
             config: dir.join(node_dir::CONFIG),
             tls: dir.join("tls"),
             data: dir.join(node_dir::DATA),
-            socket: dir.join("kvd.sock"),
+            socket: dir.join(node_dir::SOCKET),
         }
     }
 }
@@ -319,20 +323,24 @@ impl Sources {
     /// A file, or the one in a node's directory, and the environment of this process.
     #[must_use]
     pub fn from_process(file: &Path, flags: Vec<(&'static Key, String)>) -> Sources {
-        let environment = std::env::vars_os()
-            .filter_map(|(name, value)| Some((name.into_string().ok()?, value)))
-            .filter(|(name, _)| name.starts_with("KVD_"))
-            .map(|(name, value)| (name, value.to_string_lossy().into_owned()))
-            .collect();
         let mut sources = Sources {
             file: Some(node_dir::config_file(file)),
-            environment,
+            environment: Sources::variables(),
             flags,
         };
         if self_start::is_new_directory(&sources, file) {
             sources.file = Some(Places::below(file).config);
         }
         sources
+    }
+
+    /// The `KVD_*` variables of this process.
+    pub(crate) fn variables() -> Vec<(String, String)> {
+        std::env::vars_os()
+            .filter_map(|(name, value)| Some((name.into_string().ok()?, value)))
+            .filter(|(name, _)| name.starts_with("KVD_"))
+            .map(|(name, value)| (name, value.to_string_lossy().into_owned()))
+            .collect()
     }
 }
 
@@ -390,12 +398,20 @@ impl Config {
     /// # Errors
     /// The file cannot be read, or the configuration has problems; the error contains all of them.
     pub fn load(sources: &Sources) -> Result<Loaded, ConfigError> {
+        Config::load_as(sources, None)
+    }
+
+    /// As [`Config::load`], also for a node that is started as etcd.
+    pub(crate) fn load_as(
+        sources: &Sources,
+        as_etcd: Option<&Arc<AsEtcd>>,
+    ) -> Result<Loaded, ConfigError> {
         let text = match &sources.file {
             None => String::new(),
             Some(file) if self_start::needs_no_file(sources, file) => String::new(),
             Some(file) => read_file(file)?,
         };
-        Config::load_text(sources, text)
+        Config::from_layers(sources, text, as_etcd)
     }
 
     /// As [`Config::load`], with the text of the file.
@@ -403,6 +419,14 @@ impl Config {
     /// # Errors
     /// All problems that were found.
     pub fn load_text(sources: &Sources, text: String) -> Result<Loaded, ConfigError> {
+        Config::from_layers(sources, text, None)
+    }
+
+    fn from_layers(
+        sources: &Sources,
+        text: String,
+        as_etcd: Option<&Arc<AsEtcd>>,
+    ) -> Result<Loaded, ConfigError> {
         let mut problems = Vec::new();
         let mut settings = layer::defaults();
         let is_toml = layer::add_file(&mut settings, &text, &mut problems);
@@ -410,9 +434,9 @@ impl Config {
         layer::add_flags(&mut settings, &sources.flags, &mut problems);
         let base = sources.file.as_deref().and_then(Path::parent);
         self_start::add_defaults(&mut settings, sources.file.as_deref());
-        machine::fit_defaults(&mut settings, base);
+        machine::fit_defaults(&mut settings, base, as_etcd);
         let config = match is_toml {
-            true => check::understand(&settings, base, &mut problems),
+            true => check::understand(&settings, base, as_etcd, &mut problems),
             false => None,
         };
         let mut invalid = Invalid {

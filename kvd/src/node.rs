@@ -45,7 +45,7 @@ use std::time::Duration;
 
 use kvd_client::client::Client;
 use kvd_store::machine::Machines;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use self::control::{Control, Crash};
 #[doc(hidden)]
@@ -90,6 +90,12 @@ pub struct Node {
     address: SocketAddr,
     http: Option<SocketAddr>,
     etcd: Option<SocketAddr>,
+    /// Whether the listener of the etcd API accepts clients, if there is one.
+    #[cfg_attr(
+        not(feature = "server"),
+        expect(dead_code, reason = "only the service asks")
+    )]
+    pub(crate) is_ready: Option<watch::Receiver<bool>>,
     /// Closed when the thread ends.
     ended: mpsc::Receiver<()>,
     leaders: Leaders,
@@ -179,6 +185,7 @@ impl Node {
                 address: bound.address,
                 http: bound.http,
                 etcd: bound.etcd,
+                is_ready: bound.is_ready,
                 ended,
                 leaders,
                 _end: AwaitedEnd(end.into()),

@@ -7,8 +7,10 @@ use std::time::SystemTime;
 
 use rustls::RootCertStore;
 use rustls::server::WebPkiClientVerifier;
+use rustls::server::danger::ClientCertVerifier;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 
+use self::rules::PortRules;
 use self::verifier::{Verifier, is_trusted_itself};
 use crate::access::{Access, check_permissions};
 use crate::credentials::{
@@ -19,6 +21,7 @@ use crate::tls::without_resumption;
 
 pub(crate) mod client;
 pub(crate) mod revocation_lists;
+pub(crate) mod rules;
 pub(crate) mod verifier;
 
 /// What [`Endpoint::secure_foreign`](crate::Endpoint::secure_foreign) uses beside the credentials
@@ -29,6 +32,7 @@ pub struct Foreign {
     roots: Option<Arc<RootCertStore>>,
     authorities: Arc<[CertificateDer<'static>]>,
     revoked: Arc<revocation_lists::Revoked>,
+    rules: Option<Arc<PortRules>>,
 }
 
 /// What the server shows.
@@ -39,6 +43,24 @@ struct Own {
 }
 
 impl Foreign {
+    /// A port that does not trust the cluster's CAs. With [authorities](Foreign::with_authorities)
+    /// every client needs a certificate, and without them none is asked for one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn exclusive(rules: PortRules) -> Foreign {
+        Foreign {
+            rules: Some(Arc::new(rules)),
+            ..Foreign::default()
+        }
+    }
+
+    /// Whether a client's certificate has one of the [`PortRules::client_hosts`], if it needs one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn allows_host_of(&self, client: &CertificateDer<'_>) -> bool {
+        self.rules.as_ref().is_none_or(|it| it.allows(client))
+    }
+
     /// Shows the chain in this file instead of the node's certificate.
     ///
     /// # Errors
@@ -107,29 +129,41 @@ impl Foreign {
         self.own.as_ref()?.expires
     }
 
-    /// The configuration of a server with TLS 1.2 and 1.3, whose clients may show no certificate.
+    /// The configuration of a server. Without rules it has TLS 1.2 and 1.3, and its clients may show no
+    /// certificate.
     pub(crate) fn server(&self, node: &Credentials) -> Result<rustls::ServerConfig, String> {
-        let mut roots = RootCertStore::clone(&node.roots());
-        roots.extend(self.roots.iter().flat_map(|it| it.roots.clone()));
-        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider());
-        let verifier = Verifier {
-            strict: verifier
-                .allow_unauthenticated()
-                .build()
-                .map_err(|error| error.to_string())?,
-            trusted: self.authorities.clone(),
+        let (provider, versions) = match &self.rules {
+            Some(rules) => (Arc::new(rules.provider()), rules.versions()),
+            None => (provider(), rustls::ALL_VERSIONS.to_vec()),
         };
         let (chain, key) = match &self.own {
             Some(own) => (own.chain.clone(), own.key.clone_key()),
             None => (node.issued_chain(), node.key()),
         };
-        let config = rustls::ServerConfig::builder_with_provider(provider())
-            .with_protocol_versions(&[&rustls::version::TLS13, &rustls::version::TLS12])
+        let config = rustls::ServerConfig::builder_with_provider(provider)
+            .with_protocol_versions(&versions)
             .map_err(|error| error.to_string())?
-            .with_client_cert_verifier(Arc::new(verifier))
+            .with_client_cert_verifier(self.verifier(node)?)
             .with_single_cert(chain, key)
             .map_err(|error| error.to_string())?;
         Ok(without_resumption(config))
+    }
+
+    fn verifier(&self, node: &Credentials) -> Result<Arc<dyn ClientCertVerifier>, String> {
+        let trusting = |roots| WebPkiClientVerifier::builder_with_provider(roots, provider());
+        let builder = match (&self.rules, &self.roots) {
+            (Some(_), None) => return Ok(WebPkiClientVerifier::no_client_auth()),
+            (Some(_), Some(roots)) => trusting(roots.clone()),
+            (None, foreign) => {
+                let mut roots = RootCertStore::clone(&node.roots());
+                roots.extend(foreign.iter().flat_map(|it| it.roots.clone()));
+                trusting(Arc::new(roots)).allow_unauthenticated()
+            }
+        };
+        Ok(Arc::new(Verifier {
+            strict: builder.build().map_err(|error| error.to_string())?,
+            trusted: self.authorities.clone(),
+        }))
     }
 }
 

@@ -111,6 +111,27 @@ pub struct IssuedCertificate {
     pub key_pem: String,
 }
 
+impl IssuedCertificate {
+    /// A certificate for these hosts that signs itself.
+    ///
+    /// # Errors
+    ///
+    /// If a host is not ASCII, or the system has no random numbers.
+    pub fn self_signed(
+        hosts: &[String],
+        validity: Validity,
+    ) -> Result<IssuedCertificate, PkiError> {
+        let key = key::generate()?;
+        let mut params = CertificateParams::new(hosts)?;
+        params.distinguished_name = common_name("kvd");
+        set_validity(&mut params, validity);
+        Ok(IssuedCertificate {
+            cert_pem: params.self_signed(&key)?.pem(),
+            key_pem: key.serialize_pem(),
+        })
+    }
+}
+
 impl fmt::Debug for IssuedCertificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("IssuedCertificate")

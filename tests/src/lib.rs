@@ -13,6 +13,7 @@ pub mod etcd_calls;
 pub mod older_disk;
 pub mod small_log;
 
+mod as_etcd;
 mod background;
 mod binaries;
 mod cluster;
@@ -44,6 +45,7 @@ mod terminal;
 mod tls;
 mod wait;
 
+pub use as_etcd::EtcdHome;
 pub use background::{Background, is_running};
 pub use binaries::{Binaries, binaries, build_tool, run_build, target_dir};
 pub use cluster::{Cluster, ClusterBuilder};

@@ -16,7 +16,7 @@ use super::feature::Feature;
 use super::history::HistoryChange;
 use super::lease::LeaseChange;
 use super::members::MemberUpdate;
-use super::nested::{NestedTxn, PARTS_MAX};
+use super::nested::{LONG_PARTS_MAX, NestedTxn};
 use super::rights::{CHANGES_MAX, RightsChange, RightsRefusal};
 use super::transaction::{Condition, Step, Transaction};
 
@@ -560,10 +560,10 @@ pub enum OpResult {
     /// A [`Command::Nested`] has run. This is its only result.
     Ran {
         /// For each transaction that ran, in order, whether its comparisons held.
-        #[serde(deserialize_with = "vec_at_most::<_, _, { PARTS_MAX + 1 }>")]
+        #[serde(deserialize_with = "vec_at_most::<_, _, { LONG_PARTS_MAX + 1 }>")]
         branches: Vec<bool>,
         /// For each deletion that ran, in order, the number of removed keys.
-        #[serde(deserialize_with = "vec_at_most::<_, _, PARTS_MAX>")]
+        #[serde(deserialize_with = "vec_at_most::<_, _, LONG_PARTS_MAX>")]
         deleted: Vec<u64>,
         /// It has made a new revision.
         changed: bool,

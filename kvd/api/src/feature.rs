@@ -96,6 +96,8 @@ features! {
     LEASE_LIMIT = (8, 7, 7, 7);
     /// A newcomer takes over a member that was added without a node.
     BINDING = (8, 7, 7, 7);
+    /// Long nested transactions, and the removal of a user whose certificates stay valid.
+    AS_ETCD = (8, 7, 7, 7);
 }
 
 impl Feature {

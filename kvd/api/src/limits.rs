@@ -81,6 +81,7 @@ pub fn check(limits: &CommandLimits, command: &Command) -> Result<(), LimitError
         // Clients of etcd count on its limits, whatever the node's are.
         limits = CommandLimits {
             value_bytes: limits.value_bytes.max(nested::VALUE_BYTES),
+            txn_ops: nested::LONG_LIST_MAX,
             ..CommandLimits::CEILING
         };
     }
@@ -131,7 +132,7 @@ impl CommandLimits {
     fn check_part(&self, part: Part<'_>) -> Result<(), LimitError> {
         match part {
             Part::List(steps) => at_most(Limit::Transaction, steps, self.txn_ops),
-            Part::AllLists(steps) => at_most(Limit::Transaction, steps, nested::PARTS_MAX),
+            Part::AllLists(steps) => at_most(Limit::Transaction, steps, nested::LONG_PARTS_MAX),
             Part::Compare { keys, value } => self.check_keys(keys).and(self.check_value(value)),
             Part::Put { key, value, .. } => {
                 self.check_key(key)?;

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::command::{CmpOp, Command};
+use crate::command::{CmpOp, Command, TXN_LIST_CEILING};
 use crate::span::Span;
 
 mod decode;
@@ -18,8 +18,14 @@ mod tests;
 /// The most levels of a transaction, including the outermost one.
 pub const DEPTH_MAX: usize = 64;
 
-/// The most comparisons and actions on all levels together.
+/// The most comparisons and actions on all levels together, before command version 8.
 pub const PARTS_MAX: usize = 16_384;
+
+/// The longest list since command version 8. Before, it is [`TXN_LIST_CEILING`].
+pub const LONG_LIST_MAX: usize = 10_000;
+
+/// [`PARTS_MAX`] since command version 8. Three of the longest lists fit.
+pub const LONG_PARTS_MAX: usize = 32_768;
 
 /// The most keys that the comparisons of one transaction may look at: a few milliseconds of work.
 /// Replicas check this when they apply it, so it must never change.
@@ -159,7 +165,35 @@ impl NestedTxn {
     /// A key that some choice of branches sets twice, or sets and deletes. Such a transaction is
     /// refused: its second change would hide the first one from watchers.
     pub fn written_twice(&self) -> Option<&Bytes> {
-        Writes::of_txn(self).err()
+        [&self.then, &self.otherwise]
+            .into_iter()
+            .find_map(|branch| {
+                let mut all_put = BTreeSet::new();
+                add_put_keys(branch, &mut all_put);
+                Writes::of_branch(branch, &all_put).err()
+            })
+    }
+
+    /// Whether it needs command version 8.
+    pub(crate) fn is_long(&self) -> bool {
+        self.weight() > PARTS_MAX
+    }
+
+    /// The number of parts. A list beyond [`TXN_LIST_CEILING`] counts as too many.
+    fn weight(&self) -> usize {
+        let lists = [self.when.len(), self.then.len(), self.otherwise.len()];
+        if lists.iter().any(|length| *length > TXN_LIST_CEILING) {
+            return PARTS_MAX + 1;
+        }
+        let inner = self
+            .then
+            .iter()
+            .chain(&self.otherwise)
+            .map(|action| match action {
+                Action::Txn(inner) => inner.weight(),
+                Action::Put { .. } | Action::Delete { .. } | Action::Read { .. } => 0,
+            });
+        inner.chain(lists).sum()
     }
 }
 
@@ -178,21 +212,27 @@ struct Writes<'a> {
 
 impl<'a> Writes<'a> {
     /// Only one branch runs, so the two cannot collide.
-    fn of_txn(txn: &'a NestedTxn) -> Result<Writes<'a>, &'a Bytes> {
-        let mut writes = Writes::of_branch(&txn.then)?;
-        writes.join(Writes::of_branch(&txn.otherwise)?);
+    fn of_txn(txn: &'a NestedTxn, all_put: &BTreeSet<&Bytes>) -> Result<Writes<'a>, &'a Bytes> {
+        let mut writes = Writes::of_branch(&txn.then, all_put)?;
+        writes.join(Writes::of_branch(&txn.otherwise, all_put)?);
         Ok(writes)
     }
 
-    fn of_branch(actions: &'a [Action]) -> Result<Writes<'a>, &'a Bytes> {
+    /// Each deletion is compared with all later actions, so those that meet none of `all_put` are left out.
+    fn of_branch(
+        actions: &'a [Action],
+        all_put: &BTreeSet<&Bytes>,
+    ) -> Result<Writes<'a>, &'a Bytes> {
         let mut all = Writes::default();
         for action in actions {
             let mut next = Writes::default();
             match action {
                 Action::Put { key, .. } => next.put = BTreeSet::from([key]),
-                Action::Delete { span, .. } => next.deleted.push(span),
-                Action::Read { .. } => {}
-                Action::Txn(txn) => next = Writes::of_txn(txn)?,
+                Action::Delete { span, .. } if first_in(span, all_put).is_some() => {
+                    next.deleted.push(span)
+                }
+                Action::Delete { .. } | Action::Read { .. } => {}
+                Action::Txn(txn) => next = Writes::of_txn(txn, all_put)?,
             }
             let twice = next.put.intersection(&all.put).next().copied();
             let deleted = || all.deletes_one_of(&next).or(next.deletes_one_of(&all));
@@ -206,10 +246,9 @@ impl<'a> Writes<'a> {
 
     /// A key that these writes delete and the others put.
     fn deletes_one_of(&self, others: &Writes<'a>) -> Option<&'a Bytes> {
-        self.deleted.iter().find_map(|span| {
-            let first = others.put.range::<&Bytes, _>(span.start()..).next();
-            first.copied().filter(|key| span.contains(key))
-        })
+        self.deleted
+            .iter()
+            .find_map(|span| first_in(span, &others.put))
     }
 
     fn join(&mut self, others: Writes<'a>) {
@@ -219,5 +258,23 @@ impl<'a> Writes<'a> {
             self.put.extend(others.put);
         }
         self.deleted.extend(others.deleted);
+    }
+}
+
+fn first_in<'a>(span: &Span, keys: &BTreeSet<&'a Bytes>) -> Option<&'a Bytes> {
+    let first = keys.range::<Bytes, _>(span.start()..).next();
+    first.copied().filter(|key| span.contains(key))
+}
+
+fn add_put_keys<'a>(actions: &'a [Action], keys: &mut BTreeSet<&'a Bytes>) {
+    for action in actions {
+        match action {
+            Action::Put { key, .. } => keys.extend([key]),
+            Action::Txn(inner) => {
+                add_put_keys(&inner.then, keys);
+                add_put_keys(&inner.otherwise, keys);
+            }
+            Action::Delete { .. } | Action::Read { .. } => {}
+        }
     }
 }

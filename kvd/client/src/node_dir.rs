@@ -9,6 +9,9 @@ use std::path::{Path, PathBuf};
 pub const CONFIG: &str = "kvd.toml";
 /// The name of the data directory that `kvd join` makes in a node's directory.
 pub const DATA: &str = "data";
+/// The name of the admin socket in a node's directory.
+pub const SOCKET: &str = "kvd.sock";
+
 /// The default of `node.data`.
 pub const DEFAULT_DATA: &str = "/var/lib/kvd";
 /// The file that a complete data directory has.

@@ -10,15 +10,17 @@ use kvd_account::{ALLOWANCE_BYTES, Holder, Kind, Listener};
 use kvd_api::access::Access;
 use kvd_api::audit::Trail;
 use kvd_api::auth::{Operation, Principal, Role};
-use kvd_etcd_proto::Error;
+use kvd_etcd_proto::{Error, Method};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
 use crate::call::{RETRY_PAUSE, User};
 use crate::node::LoginFailure;
+use crate::profile::{Scope, anybody};
 use crate::refusals;
 use crate::repetition::passing;
+use crate::rules;
 use crate::shared::Shared;
 
 /// The memory of a call that has no user yet, with its stream.
@@ -54,6 +56,8 @@ pub trait Waiting: Send + Sync + 'static {
 /// Who is at the other end of a connection.
 pub struct Caller {
     from: IpAddr,
+    is_tls: bool,
+    scope: Scope,
     takes_any_host: bool,
     proof: Proof<Principal>,
     trail: Option<Arc<dyn Trail>>,
@@ -69,10 +73,12 @@ enum Proof<U> {
 }
 
 impl Caller {
-    fn new(from: IpAddr, takes_any_host: bool, proof: Proof<Principal>) -> Caller {
+    fn new(from: IpAddr, is_tls: bool, proof: Proof<Principal>) -> Caller {
         Caller {
             from,
-            takes_any_host,
+            is_tls,
+            scope: Scope::All,
+            takes_any_host: is_tls,
             proof,
             trail: None,
         }
@@ -101,6 +107,13 @@ impl Caller {
         }
     }
 
+    /// Limits what the caller gets from a node with a [profile](crate::Node::profile).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn within(self, scope: Scope) -> Caller {
+        Caller { scope, ..self }
+    }
+
     /// A caller with TLS but without a certificate.
     pub fn without_certificate(from: IpAddr, waiting: impl Waiting) -> Caller {
         Caller::new(from, true, Proof::Missing(Box::new(waiting)))
@@ -126,6 +139,8 @@ pub(crate) struct Peer {
     shared: Arc<Shared>,
     pub(crate) holder: Arc<Holder>,
     pub(crate) from: IpAddr,
+    pub(crate) is_tls: bool,
+    pub(crate) scope: Scope,
     pub(crate) takes_any_host: bool,
     pub(crate) trail: Option<Arc<dyn Trail>>,
     proof: Proof<Arc<User>>,
@@ -148,11 +163,16 @@ struct Login {
 impl Peer {
     pub(crate) fn new(shared: Arc<Shared>, caller: Caller) -> Peer {
         let proof = match caller.proof {
-            Proof::Known(principal) => Proof::Known(User::new(&shared, principal, false)),
+            Proof::Known(mut principal) => {
+                if let Some(profile) = shared.node.profile() {
+                    principal = profile.principal_of(principal);
+                }
+                Proof::Known(User::new(&shared, principal, false))
+            }
             Proof::Missing(waiting) => Proof::Missing(waiting),
             Proof::Refused(status) => Proof::Refused(status),
         };
-        let listener = if matches!(proof, Proof::Known(_)) {
+        let listener = if matches!(proof, Proof::Known(_)) && caller.scope != Scope::Probes {
             Listener::Etcd
         } else {
             Listener::Lobby
@@ -161,6 +181,8 @@ impl Peer {
             holder: shared.node.account().connect(listener),
             shared,
             from: caller.from,
+            is_tls: caller.is_tls,
+            scope: caller.scope,
             takes_any_host: caller.takes_any_host,
             trail: caller.trail,
             proof,
@@ -203,6 +225,22 @@ impl Peer {
                 true,
             )),
             _ => self.user(),
+        }
+    }
+
+    /// Applies the rules of a profile: without auth everybody administers, and with auth even the
+    /// status needs a user.
+    pub(crate) fn by_profile(&self, method: Method, user: Arc<User>) -> Result<Arc<User>, Status> {
+        if self.shared.node.profile().is_none() {
+            return Ok(user);
+        }
+        match user.principal.borrowed().is_anonymous() {
+            true if rules::needs_user(method) && self.has_auth() => Err(Error::UserEmpty.into()),
+            false if rules::administers(method) && !self.has_auth() => {
+                self.admit()?;
+                Ok(User::new(&self.shared, anybody(), false))
+            }
+            _ => Ok(user),
         }
     }
 
@@ -377,7 +415,7 @@ impl Peer {
         Ok(last.insert(user).clone())
     }
 
-    fn has_auth(&self) -> bool {
+    pub(crate) fn has_auth(&self) -> bool {
         self.shared.node.rights().table().is_enabled
     }
 }

@@ -22,6 +22,8 @@ mod metrics;
 mod node;
 mod phase;
 mod probes;
+#[doc(hidden)]
+pub mod profile;
 mod refusals;
 mod repetition;
 mod routes;

@@ -8,8 +8,8 @@ use parking_lot::Mutex;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
-use prometheus_client::metrics::counter::Counter;
-use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::metrics::counter::{ConstCounter, Counter};
+use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
 use tonic::Code;
 
@@ -43,6 +43,9 @@ pub(crate) struct Metrics {
     calls: Mutex<Calls>,
     pub(crate) sent_bytes: Counter,
     pub(crate) received_bytes: Counter,
+    /// Gauges, because the library would add `_total` to the name of a counter.
+    healthy: Gauge,
+    unhealthy: Gauge,
 }
 
 /// In the order of [`Method::ALL`].
@@ -79,9 +82,29 @@ impl Metrics {
         self.end(method, code, Duration::ZERO);
     }
 
+    /// Counts an answer of `/health`.
+    pub(crate) fn note_health(&self, is_healthy: bool) {
+        if is_healthy {
+            &self.healthy
+        } else {
+            &self.unhealthy
+        }
+        .inc();
+    }
+
     /// Adds the present values to the registry of one answer.
     pub(crate) fn register(&self, watchers: usize, registry: &mut Registry) {
-        registry.register_collector(Box::new(self.calls.lock().clone()));
+        let calls = self.calls.lock().clone();
+        calls.register_sums(registry);
+        registry.register_collector(Box::new(calls));
+        let name = "etcd_server_health_success";
+        registry.register(
+            name,
+            "Answers of /health that said healthy",
+            self.healthy.clone(),
+        );
+        let name = "etcd_server_health_failures";
+        registry.register(name, "Its other answers", self.unhealthy.clone());
         let name = "etcd_network_client_grpc_sent_bytes";
         registry.register(name, "Bytes of answers", self.sent_bytes.clone());
         let name = "etcd_network_client_grpc_received_bytes";
@@ -91,6 +114,43 @@ impl Metrics {
             name,
             "Watchers of the etcd API",
             ConstGauge::new(watchers as i64),
+        );
+    }
+}
+
+impl Calls {
+    fn register_sums(&self, registry: &mut Registry) {
+        for (name, help, method) in [
+            (
+                "etcd_mvcc_range",
+                "Calls of Range that have succeeded",
+                Method::Range,
+            ),
+            (
+                "etcd_mvcc_txn",
+                "Calls of Txn that have succeeded",
+                Method::Txn,
+            ),
+            (
+                "etcd_debugging_lease_granted",
+                "Leases granted through this node",
+                Method::LeaseGrant,
+            ),
+            (
+                "etcd_debugging_lease_revoked",
+                "Leases revoked through this node",
+                Method::LeaseRevoke,
+            ),
+        ] {
+            let count = self.0[method as usize].handled[Code::Ok as usize];
+            registry.register(name, help, ConstCounter::new(count));
+        }
+        let streams = &self.0[Method::Watch as usize];
+        let open = streams.started - streams.handled.iter().sum::<u64>();
+        registry.register(
+            "etcd_debugging_mvcc_watch_stream_total",
+            "Open streams of Watch",
+            ConstGauge::new(open.cast_signed()),
         );
     }
 }

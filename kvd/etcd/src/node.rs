@@ -9,15 +9,24 @@ use kvd_account::{Account, Upload};
 use kvd_api::auth::Principal;
 use kvd_api::health::probe::{Trouble, Troubles};
 use kvd_api::limits::CommandLimits;
+use kvd_api::nested;
 use kvd_api::protocol::{Refusal, Request, Response};
 use kvd_api::rights::PasswordHash;
 use kvd_store::rights::Rights;
 use kvd_store::view::{Freshness, View};
 
+use crate::profile::Profile;
+
 /// A running node.
 pub trait Node: Send + Sync + 'static {
     /// The node's latest standing. It is never older than an answer or a view that has arrived.
     fn standing(&self) -> Standing;
+
+    /// The settings of a node that was started as etcd.
+    #[doc(hidden)]
+    fn profile(&self) -> Option<&Profile> {
+        None
+    }
 
     /// Waits until the leader or [`Standing::is_drained`] may have changed since the last call.
     fn change_of_standing(&self) -> BoxFuture<'_, ()> {
@@ -193,9 +202,20 @@ pub struct Standing {
     pub is_store_prepared: bool,
 }
 
-impl Standing {
+impl dyn Node {
     /// The largest write. Clients count on etcd's default, whatever the node's limits are.
     pub(crate) fn request_bytes_max(&self) -> usize {
-        self.limits.value_bytes.max(kvd_api::nested::VALUE_BYTES)
+        match self.profile() {
+            Some(profile) => profile.request_bytes,
+            None => self.standing().limits.value_bytes.max(nested::VALUE_BYTES),
+        }
+    }
+
+    /// The longest list of a transaction, in the same way.
+    pub(crate) fn txn_ops_max(&self) -> usize {
+        match self.profile() {
+            Some(profile) => profile.txn_ops,
+            None => self.standing().limits.txn_ops.max(128),
+        }
     }
 }

@@ -28,6 +28,7 @@ pub(crate) async fn respond(
         "/health" => {
             let (is_healthy, json) =
                 query.health(&shared.node.troubles(query.is_serializable()).await);
+            shared.metrics.note_health(is_healthy);
             wire::json(code_of(is_healthy), json)
         }
         "/version" => version(),
@@ -101,7 +102,7 @@ async fn checks(
     wire::text(code_of(is_ok), text)
 }
 
-fn not_found() -> Response<Body> {
+pub(crate) fn not_found() -> Response<Body> {
     wire::text(StatusCode::NOT_FOUND, "404 page not found\n")
 }
 

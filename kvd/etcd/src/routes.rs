@@ -1,6 +1,7 @@
 //! Sorts the requests of a connection into gRPC, the JSON gateway and probes.
 
 mod charges;
+mod screen;
 
 use std::net::IpAddr;
 use std::pin::pin;
@@ -68,6 +69,9 @@ impl Routes {
             return wire::text(StatusCode::FORBIDDEN, "requests of web pages are refused\n");
         }
         let (encoding, method) = method_of(path, headers);
+        if let Some(refusal) = self.screen(&head, encoding, method.is_some()) {
+            return refusal;
+        }
         let Some(method) = method else {
             return match encoding {
                 Encoding::Protobuf => wire::refusal(encoding, &unknown_call(path)),
@@ -94,7 +98,7 @@ impl Routes {
             }
             None => self.peer.user(),
         };
-        match user {
+        match user.and_then(|it| self.peer.by_profile(method, it)) {
             Ok(user) => {
                 let Some(charge) = charges::of_method(method, charge, self.holder()) else {
                     return self.without_memory(&Request::from_parts(head, body));

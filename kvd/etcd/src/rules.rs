@@ -99,3 +99,17 @@ impl Rule {
         }
     }
 }
+
+/// Whether a call may need an administrator.
+pub(crate) fn administers(method: Method) -> bool {
+    Rule::of(method).needs_view()
+        || matches!(method, Method::Alarm | Method::UserGet | Method::RoleGet)
+}
+
+/// Whether etcd refuses a call without a user while auth is on. It refuses watchers one by one.
+pub(crate) fn needs_user(method: Method) -> bool {
+    !matches!(
+        method,
+        Method::AuthStatus | Method::HealthCheck | Method::HealthWatch | Method::Watch
+    )
+}

@@ -26,6 +26,7 @@ use self::filtered::Filtered;
 use crate::caller::Caller;
 use crate::node::Node;
 use crate::phase::Phase;
+use crate::profile::Scope;
 use crate::routes::Routes;
 use crate::shared::Shared;
 use crate::upkeep;
@@ -79,9 +80,16 @@ impl Server {
             shared.local.run(&*shared.node),
             shared.hub.run(),
             upkeep::keep_published(shared, self.client_url.subscribe()),
+            upkeep::compaction::keep_compacting(shared),
             upkeep::watch_leader(shared),
             upkeep::forget_idle_writers(shared),
         );
+    }
+
+    /// Waits until a quorum has confirmed the node's state, and the password of its profile is in force.
+    #[doc(hidden)]
+    pub async fn get_ready(&self) {
+        upkeep::get_ready(&self.shared).await;
     }
 
     /// Adds the metrics of the calls to an answer of another port.
@@ -124,7 +132,12 @@ impl Server {
             Either::Right(Box::pin(async move {
                 let is_http1 = request.version() < Version::HTTP_2;
                 let mut response = routes.respond(request, charge).await;
-                if is_http1 && (routes.shared.is_stopping() || *routes.shared.is_drained.borrow()) {
+                let is_last = || {
+                    routes.peer.scope == Scope::Probes
+                        || routes.shared.is_stopping()
+                        || *routes.shared.is_drained.borrow()
+                };
+                if is_http1 && is_last() {
                     response
                         .headers_mut()
                         .insert(header::CONNECTION, HeaderValue::from_static("close"));

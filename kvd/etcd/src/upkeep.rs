@@ -1,21 +1,25 @@
 //! The work of a server that no call asks for.
 
+pub(crate) mod compaction;
+
 use std::time::{Duration, Instant};
 
+use kvd_api::command::Command;
 use kvd_api::etcd::EtcdChange;
+use kvd_api::rights::{ROOT, RightsChange};
 use tokio::sync::watch;
 use tonic::Status;
 
 use crate::refusals;
 use crate::shared::Shared;
 
-/// The time between two looks at the node's standing, and between the first attempts to publish.
+/// The time between two looks at the node's standing, and between the first attempts to write.
 const LOOK_PAUSE: Duration = Duration::from_millis(50);
 
-/// The longest pause between two attempts to publish.
-const PUBLISH_PAUSE_MAX: Duration = Duration::from_secs(2);
+/// The longest pause between two attempts to write.
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
 
-const PUBLISH_TIMEOUT_MS: u32 = 5_000;
+const WRITE_TIMEOUT_MS: u32 = 5_000;
 
 /// Election timeouts without a leader after which the node counts as cut off, as in etcd.
 const LEADERLESS_TIMEOUTS: u32 = 3;
@@ -30,27 +34,92 @@ pub(crate) async fn keep_published(shared: &Shared, mut urls: watch::Receiver<St
     urls.mark_changed();
     while urls.changed().await.is_ok() {
         let url = urls.borrow_and_update().clone();
-        publish(shared, &url).await;
+        insist(shared, "the etcd URL is not published yet", || {
+            publish(shared, &url)
+        })
+        .await;
     }
+}
+
+/// Repeats work that needs a leader until it succeeds.
+async fn insist<F>(shared: &Shared, warning: &str, attempt: impl Fn() -> F)
+where
+    F: Future<Output = Result<(), Status>>,
+{
+    let (mut pause, mut is_told) = (LOOK_PAUSE, false);
+    loop {
+        while shared.node.standing().leader.is_none() {
+            tokio::time::sleep(LOOK_PAUSE).await;
+        }
+        let Err(status) = attempt().await else { return };
+        if pause == RETRY_PAUSE_MAX && !std::mem::replace(&mut is_told, true) {
+            tracing::warn!(why = status.message(), "{warning}");
+        }
+        tokio::time::sleep(pause).await;
+        pause = RETRY_PAUSE_MAX.min(pause * 2);
+    }
+}
+
+pub(crate) async fn get_ready(shared: &Shared) {
+    insist(shared, "clients are not served yet", || prepare(shared)).await;
+}
+
+async fn prepare(shared: &Shared) -> Result<(), Status> {
+    let view = shared
+        .linearizable
+        .next()
+        .await
+        .map_err(refusals::of_refusal)?;
+    if view.store.revision() == 0 {
+        return Err(Status::unavailable("the store has no revision"));
+    }
+    let Some(password) = shared
+        .node
+        .profile()
+        .and_then(|it| it.root_password.as_ref())
+    else {
+        return Ok(());
+    };
+    if view.store.rights().table().is_enabled {
+        tracing::info!("auth is on, so root keeps its password; etcdctl user passwd changes it");
+        return Ok(());
+    }
+    let hash = shared
+        .node
+        .hash(password.0.as_bytes())
+        .await
+        .map_err(refusals::of_login)?;
+    let root = || ROOT.to_owned();
+    let command = Command::Rights(vec![
+        RightsChange::EnsureUser { user: root() },
+        RightsChange::SetPassword {
+            user: root(),
+            password: Some(hash),
+        },
+        RightsChange::EnsureRole { role: root() },
+        RightsChange::GrantRole {
+            user: root(),
+            role: root(),
+        },
+        RightsChange::Enable,
+    ]);
+    shared
+        .own_writer()
+        .write(&command, WRITE_TIMEOUT_MS)
+        .await?;
+    tracing::info!("auth enabled, with the given password for root");
+    // A follower hears the result before it has applied the entry.
+    shared
+        .linearizable
+        .next()
+        .await
+        .map(drop)
+        .map_err(refusals::of_refusal)
 }
 
 /// Writes the node's URL into the log, unless it is there. The first such command of a cluster also
 /// prepares the store for this API.
-async fn publish(shared: &Shared, url: &str) {
-    let (mut pause, mut is_told) = (LOOK_PAUSE, false);
-    while let Err(status) = try_to_publish(shared, url).await {
-        if pause == PUBLISH_PAUSE_MAX && !std::mem::replace(&mut is_told, true) {
-            tracing::warn!(why = status.message(), "the etcd URL is not published yet");
-        }
-        tokio::time::sleep(pause).await;
-        pause = PUBLISH_PAUSE_MAX.min(pause * 2);
-    }
-}
-
-async fn try_to_publish(shared: &Shared, url: &str) -> Result<(), Status> {
-    while shared.node.standing().leader.is_none() {
-        tokio::time::sleep(LOOK_PAUSE).await;
-    }
+async fn publish(shared: &Shared, url: &str) -> Result<(), Status> {
     let member = shared.node.standing().member;
     let view = shared.linearizable.next().await;
     let view = view.map_err(refusals::of_refusal)?;
@@ -61,7 +130,7 @@ async fn try_to_publish(shared: &Shared, url: &str) -> Result<(), Status> {
     let url = url.to_owned();
     let command = EtcdChange::Publish { member, url }.into();
     let writer = shared.own_writer();
-    writer.write(&command, PUBLISH_TIMEOUT_MS).await.map(drop)
+    writer.write(&command, WRITE_TIMEOUT_MS).await.map(drop)
 }
 
 /// Keeps [`Shared::is_cut_off`] and [`Shared::is_drained`] up to date. It never returns.

@@ -21,6 +21,12 @@ pub(crate) enum Command {
         #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
         wait_for_data: Option<Duration>,
     },
+    /// Run a node with etcd's flags, variables and defaults.
+    Etcd {
+        /// `kvd etcd --help` lists them.
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        flags: Vec<String>,
+    },
     /// Run a whole cluster in this process, with a shell.
     Demo {
         #[command(flatten)]

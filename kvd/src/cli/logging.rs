@@ -42,12 +42,21 @@ pub(crate) struct Logging {
 impl Logging {
     /// Starts the thread and directs all log lines to it.
     pub(crate) fn start(filter: &str, format: LogFormat) -> Logging {
+        Logging::start_to(io::stderr(), filter, format)
+    }
+
+    /// The same with another output.
+    pub(crate) fn start_to(
+        out: impl io::Write + Send + 'static,
+        filter: &str,
+        format: LogFormat,
+    ) -> Logging {
         let style = Style {
             is_json: format == LogFormat::Json,
             has_priorities: goes_to_journal(),
         };
         let builder = NonBlockingBuilder::default().buffered_lines_limit(LINES_MAX);
-        let (lines, worker) = builder.finish(Output::new(io::stderr(), style));
+        let (lines, worker) = builder.finish(Output::new(out, style));
         let (filter_layer, handle) = reload::Layer::new(EnvFilter::new("info"));
         let logging = Logging {
             lost: lines.error_counter(),

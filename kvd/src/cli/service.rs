@@ -29,6 +29,7 @@ use raft_net::{CredentialError, Credentials};
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
 use sd_notify::NotifyState;
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::watch;
 
 use self::control::Controller;
 use crate::cli::logging::Logging;
@@ -131,7 +132,7 @@ impl Run<'_> {
                     .flags
                     .extend(key::find("cluster", "id").map(|key| (key, cluster.to_string())));
             }
-            let loaded = Config::load(&sources)?;
+            let loaded = Config::load_as(&sources, config.as_etcd.as_ref())?;
             let draft = || draft_in(&config.node.data);
             let mut has_given_up = false;
             let give_up = async {
@@ -184,15 +185,22 @@ impl Run<'_> {
         node.own_allocator(allocator);
         let http = node.http().map(tracing::field::display);
         tracing::info!(node = name, address = %node.address(), http, "serving");
-        notify(&[
-            NotifyState::Ready,
-            NotifyState::Status("serving, waiting for a quorum"),
-        ]);
+        let awaited = node
+            .is_ready
+            .clone()
+            .filter(|_| loaded.config.as_etcd.is_some());
+        if awaited.is_none() {
+            notify(&[
+                NotifyState::Ready,
+                NotifyState::Status("serving, waiting for a quorum"),
+            ]);
+        }
         let controller = Controller::new(sources, loaded, logging);
         let has_given_up = runtime.block_on(async {
             tokio::select! {
                 () = serve(&node, controller, signals, logging) => false,
                 () = give_up => true,
+                () = announce(awaited) => unreachable!("it never returns"),
             }
         });
         // The process goes on after a draft that was given up or refused. The service manager would
@@ -218,6 +226,17 @@ impl Run<'_> {
         tracing::info!(node = name, ?ended, "stopped");
         Ok(ended)
     }
+}
+
+/// Tells scripts and the service manager when a node that was started as etcd serves.
+async fn announce(is_ready: Option<watch::Receiver<bool>>) {
+    if let Some(mut is_ready) = is_ready
+        && is_ready.wait_for(|it| *it).await.is_ok()
+    {
+        tracing::info!("ready to serve client requests");
+        notify(&[NotifyState::Ready]);
+    }
+    std::future::pending().await
 }
 
 fn draft_in(data: &Path) -> Option<Draft> {

@@ -6,6 +6,7 @@ mod self_start;
 use std::collections::BTreeMap;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvd_api::lease::LEASES_MAX;
@@ -18,8 +19,8 @@ use super::layer::{Settings, Value};
 use super::problem::{Origin, Problem};
 use super::unit::{format_bytes, format_duration, parse_bytes, parse_duration};
 use super::{
-    BackupConfig, ClusterConfig, Config, HttpConfig, LimitsConfig, LogConfig, NodeConfig,
-    RaftConfig, SnapshotConfig, TlsConfig,
+    AsEtcd, BackupConfig, ClusterConfig, Config, HttpConfig, LimitsConfig, LogConfig, NodeConfig,
+    RaftConfig, SnapshotConfig, TlsConfig, Trust,
 };
 use kvd_core::budget::BUDGET_BYTES_MIN;
 use kvd_core::tick::TICK_MS;
@@ -62,6 +63,7 @@ struct Reader<'a> {
 pub(crate) fn understand(
     settings: &Settings,
     base: Option<&Path>,
+    as_etcd: Option<&Arc<AsEtcd>>,
     problems: &mut Vec<Problem>,
 ) -> Option<Config> {
     let mut reader = Reader {
@@ -86,12 +88,20 @@ pub(crate) fn understand(
     let token_lifetime = reader.duration("limits.token_lifetime");
     let http = reader.http();
     let metrics_listen = reader.listen_or_none("http.metrics_listen");
-    let etcd = reader.etcd();
+    let etcd = match as_etcd {
+        Some(it) => Some(Some(it.listener.clone())),
+        None => reader.etcd(),
+    };
     let backup = reader.backup();
     let recorder_bytes = reader.bytes("recorder.max_bytes");
-    let self_start = reader.self_start(cluster.as_ref()?, node.as_ref()?);
+    let self_start = reader.self_start(
+        cluster.as_ref()?,
+        node.as_ref()?,
+        as_etcd.map(|_| Trust::Nobody),
+    );
     let mut config = Config {
         self_start: self_start?,
+        as_etcd: as_etcd.cloned(),
         cluster: cluster?,
         node: node?,
         access: access?,

@@ -2,7 +2,9 @@
 
 use std::net::SocketAddr;
 use std::path::Path;
+use std::sync::Arc;
 
+use super::AsEtcd;
 use super::check::understand;
 use super::layer::{Settings, set_default};
 
@@ -12,9 +14,13 @@ const SMALL_VOLUME_BYTES: u64 = 1 << 30;
 /// The smallest power of two that holds the longest request.
 const SMALL_SEGMENT: &str = "8MiB";
 
-pub(super) fn fit_defaults(settings: &mut Settings, base: Option<&Path>) {
+pub(super) fn fit_defaults(
+    settings: &mut Settings,
+    base: Option<&Path>,
+    as_etcd: Option<&Arc<AsEtcd>>,
+) {
     // The caller finds the problems again.
-    let Some(config) = understand(settings, base, &mut Vec::new()) else {
+    let Some(config) = understand(settings, base, as_etcd, &mut Vec::new()) else {
         return;
     };
     if volume_bytes(&config.node.data).is_some_and(|bytes| bytes < SMALL_VOLUME_BYTES) {

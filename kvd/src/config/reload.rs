@@ -53,7 +53,12 @@ impl Loaded {
         mixed.settings.extend(taken);
         let mut problems = Vec::new();
         let base = self.file.as_deref().and_then(Path::parent);
-        mixed.config = check::understand(&mixed.settings, base, &mut problems)?;
+        mixed.config = check::understand(
+            &mixed.settings,
+            base,
+            self.config.as_etcd.as_ref(),
+            &mut problems,
+        )?;
         problems.is_empty().then_some(mixed)
     }
 

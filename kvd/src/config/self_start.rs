@@ -29,6 +29,8 @@ pub enum Trust {
     Secret(PathBuf),
     /// The directory with certificates of the user's CA.
     Mounted(PathBuf),
+    /// A secret that never leaves this process, so no other one can connect.
+    Nobody,
 }
 
 fn is_chosen(settings: &Settings) -> bool {

@@ -124,6 +124,9 @@ pub(super) fn boot(
     driver.step(Note::LogBytesBetweenSnapshots(log_share(config)).into());
     let turn_keys = kvd_core::driver::TURN_APPLY_KEYS;
     driver.step(Note::HasHelper { turn_keys }.into());
+    if config.as_etcd.is_some() {
+        driver.step(Note::CampaignIfAlone.into());
+    }
     Ok(Booted {
         cluster,
         fs,

@@ -1,7 +1,7 @@
 //! The listener of the etcd API.
 //!
 //! On a loopback address it serves connections with and without TLS, on any other only with TLS,
-//! unless the settings allow more.
+//! unless the settings allow more. A node that is started as etcd has a port for each URL instead.
 
 mod backend;
 mod foreign;
@@ -12,7 +12,9 @@ mod url;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use futures_util::future::join_all;
 use kvd_api::cause::Limit;
+use kvd_etcd::profile::Scope;
 use kvd_etcd::{Phase, Server};
 use raft_net::Foreign;
 use tokio::sync::watch;
@@ -23,7 +25,7 @@ use self::reception::Reception;
 use self::thread::ApiThread;
 use super::entrance::{Entrance, bind};
 use super::farewell::Farewell;
-use crate::config::EtcdConfig;
+use crate::config::{EtcdConfig, EtcdPort};
 use crate::exit::Failure;
 
 /// Connections that may wait to be accepted. All clients of a node that has failed come at once.
@@ -55,6 +57,8 @@ pub(super) struct Port {
     /// The certificates of other authorities that are in use.
     pub(super) foreign: watch::Receiver<Foreign>,
     pub(super) server: Server,
+    /// Whether clients are accepted.
+    pub(super) is_ready: watch::Receiver<bool>,
     config: EtcdConfig,
 }
 
@@ -88,41 +92,75 @@ impl Port {
             service.backend.gate.clone(),
             service.backend.asker.connector.audit.clone(),
         );
-        let files = ForeignFiles::load(config, service.access, gate.clone())?;
-        let what = format!("etcd listener {}", config.listen);
+        let as_etcd = service.backend.as_etcd.clone();
+        let (ports, bare) = match &as_etcd {
+            Some(it) => (it.ports.clone(), Foreign::exclusive(it.tls.clone())),
+            None => (vec![EtcdPort::of(config)], Foreign::default()),
+        };
+        let files = ForeignFiles::load(config, bare, service.access, gate.clone())?;
         let account = service.backend.asker.connector.account().clone();
-        let entrance = bind(config.listen, BACKLOG)
-            .and_then(|it| Entrance::new(it, account.clone(), service.farewell.clone()));
-        let entrance = entrance.map_err(|it| Failure::start(&what, &it))?;
-        let address = entrance.address;
+        let open = |port: &EtcdPort| {
+            bind(port.listen, BACKLOG)
+                .and_then(|it| Entrance::new(it, account.clone(), service.farewell.clone()))
+                .map_err(|it| Failure::start(&format!("etcd listener {}", port.listen), &it))
+        };
+        let entrances = ports.iter().map(open).collect::<Result<Vec<_>, _>>()?;
+        let address = entrances[0].address;
+        let ready = watch::Sender::new(as_etcd.is_none());
         let url = url::client_url(config, address, service.member_address.as_deref());
         tracing::info!(%address, url, "serving the etcd API");
         let server = Server::new(Arc::new(service.backend), url);
         let port = Port {
             address,
             foreign: gate.foreign.subscribe(),
+            is_ready: ready.subscribe(),
             server: server.clone(),
             config: config.clone(),
         };
-        let reception = Arc::new(Reception {
-            server: server.clone(),
-            gate,
-            audit,
-            config: config.clone(),
-            slots: account.slots(Limit::EtcdConnections, service.connections_max),
-            problems: Default::default(),
-        });
+        let slots = account.slots(Limit::EtcdConnections, service.connections_max);
+        let receptions = join_all(ports.into_iter().zip(entrances).map(|(port, entrance)| {
+            let reception = Arc::new(Reception {
+                server: server.clone(),
+                gate: gate.clone(),
+                audit: audit.clone(),
+                config: config.clone(),
+                port,
+                is_as_etcd: as_etcd.is_some(),
+                slots: slots.clone(),
+                problems: Default::default(),
+            });
+            accept_when(ready.subscribe(), reception, entrance)
+        }));
         tokio::spawn(files.follow());
         // One task, so that a panic of the server closes the port.
         tokio::spawn(async move {
+            let (server, farewell) = (&server, &service.farewell);
             let stop = async {
                 for phase in [Phase::Leaving, Phase::Closing, Phase::Stopped] {
-                    service.farewell.reached(phase).await;
+                    farewell.reached(phase).await;
                     server.enter(phase);
                 }
             };
-            tokio::join!(server.run(), stop, reception.accept_all(entrance));
+            let start = async move {
+                let is_ready = *ready.borrow();
+                tokio::select! {
+                    () = server.get_ready(), if !is_ready => drop(ready.send_replace(true)),
+                    () = farewell.reached(Phase::Leaving) => {}
+                }
+            };
+            tokio::join!(server.run(), start, stop, receptions);
         });
         Ok(port)
+    }
+}
+
+/// Clients wait in the backlog until the server is ready. The port closes if it never will be.
+async fn accept_when(
+    mut is_ready: watch::Receiver<bool>,
+    reception: Arc<Reception>,
+    entrance: Entrance,
+) {
+    if reception.port.scope == Scope::Probes || is_ready.wait_for(|it| *it).await.is_ok() {
+        reception.accept_all(entrance).await;
     }
 }

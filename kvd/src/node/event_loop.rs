@@ -66,6 +66,7 @@ pub(super) struct Bound {
     pub(super) address: SocketAddr,
     pub(super) http: Option<SocketAddr>,
     pub(super) etcd: Option<SocketAddr>,
+    pub(super) is_ready: Option<tokio::sync::watch::Receiver<bool>>,
     pub(super) asker: Asker,
 }
 

@@ -176,6 +176,8 @@ impl Gate {
             "its authority was retired"
         } else if *is_foreign && !self.foreign.borrow().has_issued(chain) {
             "its authority is not trusted"
+        } else if *is_foreign && !self.foreign.borrow().allows_host_of(&chain[0]) {
+            "it has no name of --client-cert-allowed-hostname"
         } else if self.foreign.borrow().has_revoked(chain) {
             "it is on the revocation list of its authority"
         } else {

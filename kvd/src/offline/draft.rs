@@ -282,13 +282,13 @@ fn content_of(data: &Path) -> Result<Content, Failure> {
 
 /// etcd keeps `member` at the root of its volume, which is the directory above that of a node's
 /// data, or there in `default.etcd`. Bitnami's image keeps it in `data`.
-fn etcd_near(data: &Path) -> Option<PathBuf> {
+pub(crate) fn etcd_near(data: &Path) -> Option<PathBuf> {
     let below = |dir: &Path| ["member", "default.etcd/member"].map(|name| dir.join(name));
     let mut members = data.ancestors().take(2).flat_map(below);
     members.find(|member| member.join("wal").is_dir() || member.join("snap").is_dir())
 }
 
-fn belongs_to_etcd(member: &Path) -> Failure {
+pub(crate) fn belongs_to_etcd(member: &Path) -> Failure {
     let what = "the directory has data of etcd, which kvd does not read";
     Failure::new(ExitCode::Configuration, what)
         .in_file(member)

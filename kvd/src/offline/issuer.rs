@@ -1,6 +1,7 @@
 //! Gives a node without a bundle its credentials: from the shared secret, or from mounted files.
 
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
 use kvd_client::bootstrap::node_hosts;
 use kvd_core::storage::identity;
@@ -16,6 +17,9 @@ const MOUNTED: [&str; 3] = ["ca.crt", "tls.crt", "tls.key"];
 
 const PLACEHOLDER: &str = "a line has characters outside hex and base64, so it may be a \
     placeholder or be in quotes; `openssl rand -hex 32` prints a secret";
+
+/// The secret of [`Trust::Nobody`].
+static OWN_SECRET: LazyLock<String> = LazyLock::new(SharedSecret::generate);
 
 /// Which secrets may have characters outside hex and base64.
 #[derive(Clone, Copy)]
@@ -85,8 +89,10 @@ impl Issuer {
 
     /// The file or directory that the user has named.
     pub(crate) fn path(&self) -> &Path {
-        let (Trust::Secret(path) | Trust::Mounted(path)) = &self.trust;
-        path
+        match &self.trust {
+            Trust::Secret(path) | Trust::Mounted(path) => path,
+            Trust::Nobody => Path::new("a secret in memory"),
+        }
     }
 
     /// The files that [`Issuer::issue`] reads.
@@ -94,6 +100,7 @@ impl Issuer {
         match &self.trust {
             Trust::Secret(file) => vec![file.clone()],
             Trust::Mounted(dir) => MOUNTED.map(|name| dir.join(name)).into(),
+            Trust::Nobody => Vec::new(),
         }
     }
 
@@ -111,6 +118,11 @@ impl Issuer {
             path: self.path().to_owned(),
             reason,
         };
+        let sign = |secret: SharedSecret| {
+            secret
+                .credentials(&self.node, &self.key, SharedSecret::validity(), &self.hosts)
+                .map_err(|error| unusable(error.to_string()))
+        };
         let issued = match &self.trust {
             Trust::Secret(_) if self.lacks_secret() => Err(CredentialError::Malformed {
                 what: "cluster.secret_file",
@@ -121,10 +133,12 @@ impl Issuer {
                 if matches!(taken, Placeholders::Only(trusted) if secret.has_placeholder(trusted)) {
                     return Err(unusable(PLACEHOLDER.to_owned()));
                 }
-                secret
-                    .credentials(&self.node, &self.key, SharedSecret::validity(), &self.hosts)
-                    .map_err(|error| unusable(error.to_string()))
+                sign(secret)
             }
+            Trust::Nobody => sign(
+                SharedSecret::parse(OWN_SECRET.as_bytes(), self.node.cluster())
+                    .map_err(unusable)?,
+            ),
             Trust::Mounted(dir) => {
                 let [ca, certificate, key] = MOUNTED.map(|name| dir.join(name));
                 Credentials::load_as(
@@ -158,6 +172,7 @@ impl Issuer {
                 "give it mode 0600, or mode 0440 with node.access = \"group\"; on a share without \
                  Unix modes, set node.access = \"any\""
             }
+            (_, Trust::Nobody) => return error.into(),
             (_, Trust::Secret(_)) => {
                 "`kvd secret FILE` makes a secret; all nodes need the same one"
             }

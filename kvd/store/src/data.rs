@@ -22,6 +22,8 @@ pub(crate) struct Data {
     records_bytes: u64,
     /// Counts new values, for a metric.
     pub(crate) writes: u64,
+    /// The same for deletions, whatever they find.
+    pub(crate) deletions: u64,
 }
 
 type Tag = u8;

@@ -725,6 +725,11 @@ impl Store {
         self.data.writes
     }
 
+    /// The same for deletions of a key or a range.
+    pub fn delete_count(&self) -> u64 {
+        self.data.deletions
+    }
+
     /// Whether a [`Command::BeginVersion8`] was applied.
     #[doc(hidden)]
     pub fn has_begun_version_8(&self) -> bool {

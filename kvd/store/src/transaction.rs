@@ -286,6 +286,7 @@ impl<'a> Changes<'a> {
 
     /// Removes a key. Returns whether it existed.
     pub(super) fn remove(&mut self, key: &[u8]) -> bool {
+        self.data.deletions += 1;
         let Some(old) = self.data.remove(key) else {
             return false;
         };
@@ -303,6 +304,7 @@ impl<'a> Changes<'a> {
 
     fn remove_between(&mut self, start: Bound<&[u8]>, end: Bound<&[u8]>) -> u64 {
         let count = count_between(self.data, start, end);
+        self.data.deletions += 1;
         let known = self.undo.len();
         self.undo.reserve(count);
         let keys = self.data.iter_from(start).take(count);

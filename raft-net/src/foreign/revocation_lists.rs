@@ -36,6 +36,8 @@ pub(super) struct Revoked {
     lists: Vec<RevocationList>,
     /// The trusted CAs that are listed, or are below one that is. Their clients need not show them.
     authorities: Vec<CertificateDer<'static>>,
+    /// A serial number counts whatever the issuer of its list is, as in etcd.
+    ignores_issuers: bool,
 }
 
 impl Foreign {
@@ -47,6 +49,7 @@ impl Foreign {
     /// If the file cannot be read, or has no list.
     pub fn with_revocation_lists(self, file: &Path) -> Result<Foreign, CredentialError> {
         let (mut revoked, trusted) = (Revoked::default(), &self.authorities);
+        revoked.ignores_issuers = self.rules.is_some();
         for der in pem::revocation_lists(&read(file)?).map_err(|error| malformed(WHAT, error))? {
             revoked.lists.push(RevocationList::of(&der, trusted)?);
         }
@@ -85,6 +88,9 @@ impl Foreign {
 impl Revoked {
     fn is_listed(&self, certificate: &X509Certificate<'_>) -> bool {
         let (issuer, serial) = (certificate.issuer(), hex(certificate.raw_serial()));
+        if self.ignores_issuers {
+            return self.lists.iter().any(|it| it.serials.contains(&serial));
+        }
         let named = || {
             self.lists
                 .iter()

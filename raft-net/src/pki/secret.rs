@@ -63,7 +63,9 @@ impl SharedSecret {
         })
     }
 
-    fn parse(text: &[u8], cluster: ClusterId) -> Result<SharedSecret, String> {
+    /// As [`SharedSecret::load`], from the content of the file.
+    #[doc(hidden)]
+    pub fn parse(text: &[u8], cluster: ClusterId) -> Result<SharedSecret, String> {
         let text = crate::pem::text(text);
         let lines = text.lines().map(str::trim);
         let secrets: Vec<&str> = lines.filter(|line| !line.is_empty()).collect();

@@ -4,6 +4,7 @@
 //! in `system`. Those that take over 10 s run with `--ignored`. `KVD_TEST_LONG=1` selects the long
 //! forms.
 
+mod as_etcd;
 mod cli;
 mod clients;
 mod cluster;

@@ -13,5 +13,6 @@ mod patroni;
 mod probes;
 mod script;
 mod setups;
+mod start_lines;
 mod suites;
 pub(crate) mod tools;

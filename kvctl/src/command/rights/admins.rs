@@ -140,12 +140,12 @@ fn of_node(callers: &Callers) -> impl Iterator<Item = Administrator> {
         (
             "authority",
             &callers.client_ca,
-            "etcd.client_ca: each certificate named root",
+            "etcd.client_ca: each certificate named root; with `kvd etcd` and auth off, each one",
         ),
         (
             "anonymous",
             &callers.anonymous_admin,
-            "etcd.anonymous_admin: every local user",
+            "etcd.anonymous_admin: every local user; with `kvd etcd`, every caller",
         ),
     ];
     doors

@@ -105,7 +105,11 @@ impl Command {
             Command::StrictTransaction(txn) => {
                 write(Feature::STRICT_READS, Parts::Transaction(txn))
             }
+            Command::Imported { txn, .. } if txn.is_long() => {
+                Row::new(Feature::AS_ETCD, Operate, Parts::Nested(txn))
+            }
             Command::Imported { txn, .. } => Row::new(Feature::NOTES, Operate, Parts::Nested(txn)),
+            Command::Nested(txn) if txn.is_long() => write(Feature::AS_ETCD, Parts::Nested(txn)),
             Command::Nested(txn) => write(Feature::ETCD, Parts::Nested(txn)),
             Command::Custom(custom) => write(Feature::MACHINES, Parts::One(Part::Machine(custom))),
             Command::Lease(change) => Row::of_lease(change),
@@ -133,6 +137,13 @@ impl Command {
                 Row::new(Feature::ETCD, Operate, Parts::One(Part::DropHistory))
             }
             // It frees nothing, but must be able to shut out a client that has filled the disk.
+            Command::Rights(changes)
+                if changes
+                    .iter()
+                    .any(|it| matches!(it, RightsChange::RemoveUserOnly { .. })) =>
+            {
+                keyless(Feature::AS_ETCD, ManageRights).using_reserve()
+            }
             Command::Rights(changes) if changes.iter().any(RightsChange::needs_guard) => {
                 keyless(Feature::GUARD, ManageRights).using_reserve()
             }

@@ -6,9 +6,8 @@ use std::cell::Cell;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 
-use super::{DEPTH_MAX, PARTS_MAX};
+use super::{DEPTH_MAX, LONG_LIST_MAX, LONG_PARTS_MAX};
 use crate::bounded::vec_at_most;
-use crate::command::TXN_LIST_CEILING;
 
 // Derived decoders pass no state to each other.
 thread_local! {
@@ -18,7 +17,7 @@ thread_local! {
     static PARTS: Cell<usize> = const { Cell::new(0) };
 }
 
-/// Decodes one list of a transaction. Each list of the outermost level may have [`PARTS_MAX`] parts
+/// Decodes one list of a transaction. Each list of the outermost level may have [`LONG_PARTS_MAX`] parts
 /// in all; [`limits::check`](crate::limits::check) bounds their sum.
 pub(super) fn list<'de, D, T>(deserializer: D) -> Result<Vec<T>, D::Error>
 where
@@ -33,11 +32,11 @@ where
         PARTS.set(0);
     }
     DEPTH.set(depth + 1);
-    let list = vec_at_most::<D, T, TXN_LIST_CEILING>(deserializer);
+    let list = vec_at_most::<D, T, LONG_LIST_MAX>(deserializer);
     DEPTH.set(depth);
     let list = list?;
     PARTS.set(PARTS.get() + list.len());
-    match PARTS.get() <= PARTS_MAX {
+    match PARTS.get() <= LONG_PARTS_MAX {
         true => Ok(list),
         false => Err(D::Error::custom("the transaction has too many parts")),
     }

@@ -61,7 +61,7 @@ fn decoder_refuses_one_level_and_one_part_too_many() {
     assert_eq!(decoded(deep(DEPTH_MAX)), Ok(()));
 
     let inner = Action::Txn(NestedTxn::of(vec![delete_from("a"); 127]));
-    let mut wide = NestedTxn::of(vec![inner; PARTS_MAX / 128]);
+    let mut wide = NestedTxn::of(vec![inner; LONG_PARTS_MAX / 128]);
     assert_eq!(decoded(wide.clone()), Ok(()));
     wide.then.push(delete_from("a"));
     assert_eq!(decoded(wide), Err(DecodeError::Malformed));
@@ -128,4 +128,21 @@ fn bytes_of_the_results_stay() {
     assert_eq!(bytes(OpResult::Compacted), [18]);
     assert_eq!(bytes(OpResult::FutureRevision), [19]);
     assert_eq!(bytes(OpResult::TooManyCompared { limit: 7 }), [20, 7]);
+}
+
+#[test]
+fn only_what_older_programs_refuse_has_version_8() {
+    let list = |length| NestedTxn::of(vec![delete_from("a"); length]);
+    let lists = |count, length| NestedTxn::of(vec![Action::Txn(list(length)); count]);
+    for (txn, version) in [
+        (list(512), 6),
+        (list(513), 8),
+        (lists(1, 513), 8),
+        (lists(128, 127), 6),
+        (lists(129, 127), 8),
+    ] {
+        let bytes = Command::Nested(txn).encode();
+        assert_eq!(bytes[0], version);
+        assert!(Command::decode(&bytes).is_ok());
+    }
 }

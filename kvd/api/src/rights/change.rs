@@ -178,6 +178,11 @@ pub enum RightsChange {
         /// Its serial number.
         serial: String,
     },
+    /// As [`RightsChange::RemoveUser`], but its certificates stay valid. Since command version 8.
+    RemoveUserOnly {
+        /// The name of the user.
+        user: String,
+    },
 }
 
 impl RightsChange {
@@ -209,7 +214,9 @@ impl fmt::Display for RightsChange {
             Change::RequireRoot => f.write_str("require the user root"),
             Change::AddUser { user, .. } => write!(f, "add user {user:?}"),
             Change::EnsureUser { user } => write!(f, "add user {user:?} if it is new"),
-            Change::RemoveUser { user } => write!(f, "remove user {user:?}"),
+            Change::RemoveUser { user } | Change::RemoveUserOnly { user } => {
+                write!(f, "remove user {user:?}")
+            }
             Change::SetPassword { user, password } => match password {
                 Some(_) => write!(f, "set the password of user {user:?}"),
                 None => write!(f, "remove the password of user {user:?}"),

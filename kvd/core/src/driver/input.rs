@@ -176,6 +176,8 @@ pub enum Note {
     /// The log can take space from a reserve. Without this note the driver returns no
     /// [`Output::UseReserve`].
     HasReserve,
+    /// The only voter need not wait for its election timeout.
+    CampaignIfAlone,
     /// The caller has threads for [`Output::Apply`] and [`Output::Discard`]. Without this note the
     /// driver returns neither, and a turn takes as long as its entries need.
     HasHelper {

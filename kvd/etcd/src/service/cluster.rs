@@ -174,7 +174,7 @@ async fn members(call: &Call, is_local: bool) -> Result<Vec<Member>, Status> {
         let is_learner = line.state != MemberState::Voter;
         // An empty name means that the member has not started.
         let has_started = !is_learner || line.reachable || url.is_some();
-        Member {
+        let mut member = Member {
             id,
             name: if has_started { name } else { String::new() },
             peer_urls: match call.user.is_stranger() {
@@ -183,7 +183,16 @@ async fn members(call: &Call, is_local: bool) -> Result<Vec<Member>, Status> {
             },
             client_urls: url.into_iter().map(str::to_owned).collect(),
             is_learner,
+        };
+        let node = &call.shared.node;
+        if let Some(given) = node.profile().filter(|_| id == node.standing().member) {
+            member.name.clone_from(&given.name);
+            member.client_urls.clone_from(&given.client_urls);
+            if address == given.peer_address {
+                member.peer_urls.clone_from(&given.peer_urls);
+            }
         }
+        member
     };
     Ok(table(call).await?.into_iter().map(member).collect())
 }

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use kvd_account::TimeSlice;
 use kvd_api::command::{Command, CommandResult, OpResult};
 use kvd_api::etcd::EtcdChange;
-use kvd_api::nested::{self, Action, NestedTxn};
+use kvd_api::nested::{Action, NestedTxn};
 use kvd_api::span::Span;
 use kvd_etcd_proto::{
     CompactionRequest, DeleteRangeRequest, Error, PutRequest, PutResponse, RangeRequest, TxnRequest,
@@ -43,7 +43,7 @@ pub(crate) async fn range(call: &Call, request: RangeRequest) -> Result<Answer, 
 }
 
 pub(crate) async fn put(call: &Call, request: PutRequest) -> Result<Answer, Status> {
-    if request.encoded_len() <= nested::VALUE_BYTES
+    if request.encoded_len() <= call.shared.node.request_bytes_max()
         && let Some(revision) = plain::put(call, &request).await?
     {
         let header = call.header(revision);
@@ -69,7 +69,7 @@ pub(crate) async fn delete(call: &Call, request: DeleteRangeRequest) -> Result<A
 }
 
 pub(crate) async fn txn(call: &Call, request: TxnRequest) -> Result<Answer, Status> {
-    let txn = translate::txn(&request, call.shared.node.standing().limits.txn_ops)?;
+    let txn = translate::txn(&request, call.shared.node.txn_ops_max())?;
     let outcome = match txn.writes() {
         true => write(call, txn, request.encoded_len()).await?,
         false => read(call, txn, translate::is_serializable(&request)).await?,
@@ -104,7 +104,7 @@ async fn read(call: &Call, txn: NestedTxn, is_local: bool) -> Result<Outcome, St
 
 /// `bytes`: the size of the request.
 async fn write(call: &Call, txn: NestedTxn, bytes: usize) -> Result<Outcome, Status> {
-    if bytes > call.shared.node.standing().request_bytes_max() {
+    if bytes > call.shared.node.request_bytes_max() {
         return Err(Error::RequestTooLarge.into());
     }
     call.check_alarms(txn.actions().any(|it| matches!(it, Action::Put { .. })))?;

@@ -178,6 +178,10 @@ async fn hash_at(call: &Call, revision: i64) -> Result<HashKvResponse, Status> {
     call.may_read(&view, &all)?;
     let revision = keys::check_kept(&view, revision)?;
     let (mut crc, mut time_slice) = (crc32fast::Hasher::new(), TimeSlice::begin());
+    if call.shared.node.profile().is_some() {
+        // Scripts take the hash 0 of an empty store for "not set".
+        crc.update(b"kvd");
+    }
     for visit in view
         .store
         .visit_items(&all, revision)

@@ -48,12 +48,21 @@ pub(crate) async fn watch(call: &Call, requests: Incoming, sink: &mut Sink) -> R
         round: VecDeque::new(),
         later: Vec::new(),
         progress_from: None,
-        notify_at: Instant::now() + NOTIFY_AFTER,
+        notify_at: next_notice(call),
     };
     while !stream.is_over() {
         stream.step().await?;
     }
     Ok(())
+}
+
+fn next_notice(call: &Call) -> Instant {
+    Instant::now()
+        + call
+            .shared
+            .node
+            .profile()
+            .map_or(NOTIFY_AFTER, |it| it.notify_after)
 }
 
 /// Refuses each watcher of a stream that has no user. Libraries log in again after such an answer,
@@ -176,7 +185,7 @@ impl Stream<'_> {
         if Instant::now() < self.notify_at {
             return Ok(());
         }
-        self.notify_at = Instant::now() + NOTIFY_AFTER;
+        self.notify_at = next_notice(self.call);
         let watchers = self.watchers.values_mut();
         let quiet = watchers.filter_map(|it| it.is_to_notify(revision).then_some(it.name));
         for name in quiet.collect::<Vec<_>>() {

@@ -54,7 +54,7 @@ impl Incoming {
             encoding,
             buffer: BytesMut::new(),
             scanner: Scanner::default(),
-            message_bytes_max: bounds.node.standing().request_bytes_max() + OVERHEAD_BYTES,
+            message_bytes_max: bounds.node.request_bytes_max() + OVERHEAD_BYTES,
             bounds,
             charge: None,
             complete_by: None,

@@ -2,26 +2,19 @@
 
 use clap::error::{ContextKind, Error, ErrorKind};
 
-/// How the flags of etcd begin.
-const BEGINNINGS: &str = "--advertise- --auth-token --auto- --cert-file --cipher- --client-c --config-file --data-dir \
-    --discovery --election-timeout --experimental- --force-new- --heartbeat-interval --initial- --key-file \
-    --listen- --max- --name --peer- --quota- --snapshot-count --trusted-ca- --wal-dir";
+use crate::cli::as_etcd::is_flag;
 
 pub(super) fn explain(error: Error) -> Error {
     let flag = error
         .get(ContextKind::InvalidArg)
         .map(ToString::to_string)
         .unwrap_or_default();
-    if error.kind() != ErrorKind::UnknownArgument
-        || !BEGINNINGS.split(' ').any(|it| flag.starts_with(it))
-    {
+    if error.kind() != ErrorKind::UnknownArgument || !flag.strip_prefix("--").is_some_and(is_flag) {
         return error;
     }
     let flag = flag.escape_debug();
     Error::raw(
         error.kind(),
-        format!(
-            "{flag} is a flag of etcd; docs/reference/etcd.md lists what kvd has in its place\n"
-        ),
+        format!("{flag} is a flag of etcd; `kvd etcd` takes those\n"),
     )
 }

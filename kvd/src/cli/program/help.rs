@@ -13,14 +13,13 @@ const GROUPS: [(&str, &[&str]); 4] = [
     ("Try it", &["demo", "dev"]),
     (
         "Run a node",
-        &["join", "secret", "run", "config", "install"],
+        &["join", "secret", "run", "etcd", "config", "install"],
     ),
     ("Inspect and recover", &["wal", "restore", "recover"]),
     ("Other", &["help", "version", "completions", "man"]),
 ];
 
-const FIRST_STEPS: [&str; 4] = [
-    "kvd demo                  three nodes in this process, and a shell on them",
+const FIRST_STEPS: [&str; 3] = [
     "kvctl init prod n1=10.0.0.1:7400 n2=10.0.0.2:7400 n3=10.0.0.3:7400",
     "kvd join n1.kvd --start   on each machine, with its own bundle",
     "kvctl set color red       kvctl reads and writes keys, and manages the cluster",
@@ -38,6 +37,7 @@ const EXAMPLES: &[&str] = &[
     "kvd secret prod.secret",
     "kvd run n1",
     "kvd run --config /etc/kvd/kvd.toml",
+    "kvd etcd --data-dir /var/lib/etcd",
     "kvd config check",
     "kvd config check n1/kvd.toml",
     "kvd config show",
@@ -68,7 +68,7 @@ pub(super) fn arrange(root: Command) -> Command {
     let template = template(&root);
     root.max_term_width(COLUMNS_MAX)
         .help_template(template)
-        .after_help(section("First steps", FIRST_STEPS))
+        .after_help(section("First steps on servers", FIRST_STEPS))
         .mut_arg("log_format", |format| {
             format
                 .help("Format of log lines: auto, text or json")

@@ -53,6 +53,7 @@ impl Task {
             Command::Wal(_) => Task::Wal,
             Command::Recover(_) => Task::Recover,
             Command::Config(ConfigCommand::Default)
+            | Command::Etcd { .. }
             | Command::Version
             | Command::Secret { .. }
             | Command::Install

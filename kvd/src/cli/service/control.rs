@@ -84,13 +84,16 @@ impl Controller<'_> {
             }
             Err(why) => tracing::error!("the configuration in use stays: {why}"),
         }
-        notify(&[NotifyState::Ready]);
+        if node.is_ready.as_ref().is_none_or(|it| *it.borrow()) {
+            notify(&[NotifyState::Ready]);
+        }
         result
     }
 
     async fn load(&mut self, node: &Node) -> Result<Reloaded, String> {
-        let sources = self.sources.clone();
-        let new = tokio::task::spawn_blocking(move || Config::load(&sources)).await;
+        let (sources, as_etcd) = (self.sources.clone(), self.running.config.as_etcd.clone());
+        let new =
+            tokio::task::spawn_blocking(move || Config::load_as(&sources, as_etcd.as_ref())).await;
         let new = new.expect("reading a configuration does not panic");
         let (next, changes) = self
             .running

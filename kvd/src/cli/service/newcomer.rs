@@ -105,6 +105,10 @@ async fn search(
     let search = Search {
         newcomer: Newcomer::new(settings, dir.draft()),
         start,
+        own_port: config
+            .as_etcd
+            .as_ref()
+            .map(|_| dialable(config.node.listen).to_string()),
         issuer,
         endpoint,
         events,
@@ -123,6 +127,13 @@ async fn search(
     found.map(|()| true)
 }
 
+fn dialable(listen: SocketAddr) -> SocketAddr {
+    match listen.ip().is_unspecified() {
+        true => (Ipv4Addr::LOCALHOST, listen.port()).into(),
+        false => listen,
+    }
+}
+
 async fn wait_for_port(mut address: SocketAddr) {
     // Every wildcard includes this one, also on a kernel without IPv6.
     if address.ip().is_unspecified() {
@@ -138,6 +149,8 @@ async fn wait_for_port(mut address: SocketAddr) {
 struct Search<'a> {
     newcomer: Newcomer,
     start: &'a SelfStart,
+    /// Where the node asks in place of its own address. A single etcd needs no address that works.
+    own_port: Option<String>,
     issuer: Issuer,
     endpoint: Endpoint,
     events: mpsc::Receiver<NetEvent>,
@@ -205,10 +218,12 @@ impl Search<'_> {
     /// Asks everywhere after a pause, and answers meanwhile.
     async fn round(&mut self, pause: Duration) -> Round {
         let (endpoint, question) = (&self.endpoint, &inquiry::encode(self.newcomer.inquiry()));
+        let (own, own_port) = (&self.start.address, self.own_port.as_ref());
         let mut asking = join_all(self.newcomer.addresses().into_iter().map(
             |address| async move {
                 tokio::time::sleep(pause).await;
-                let outcomes = ask_all(endpoint, &address, question).await;
+                let dialled = own_port.filter(|_| address == *own).unwrap_or(&address);
+                let outcomes = ask_all(endpoint, dialled, question).await;
                 (address, outcomes)
             },
         ));

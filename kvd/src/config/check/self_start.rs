@@ -13,8 +13,9 @@ impl Reader<'_> {
         &mut self,
         cluster: &ClusterConfig,
         node: &NodeConfig,
+        default: Option<Trust>,
     ) -> Option<Option<SelfStart>> {
-        let Some(trust) = self.trust()? else {
+        let Some(trust) = self.trust()?.or(default) else {
             for path in ["cluster.service", "cluster.from_backup", "node.advertise"] {
                 self.refuse_if_set(path, "needs cluster.secret_file or cluster.certs_dir");
             }

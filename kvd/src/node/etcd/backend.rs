@@ -11,6 +11,7 @@ use kvd_api::etcd::Alarm;
 use kvd_api::health::probe::Troubles;
 use kvd_api::protocol::{Refusal, Request, Response};
 use kvd_api::rights::PasswordHash;
+use kvd_etcd::profile::Profile;
 use kvd_etcd::{BoxFuture, LoginFailure, Standing};
 use kvd_store::rights::Rights;
 use kvd_store::view::{Freshness, View};
@@ -18,7 +19,7 @@ use parking_lot::Mutex;
 use raft_net::Endpoint;
 use tokio::sync::Notify;
 
-use crate::config::Budget;
+use crate::config::{AsEtcd, Budget};
 use crate::node::asker::Asker;
 use crate::node::clients::concurrent::ConcurrentConnection;
 use crate::node::gate::Gate;
@@ -29,6 +30,7 @@ use kvd_core::driver::Driver;
 
 pub(in crate::node) struct Backend {
     pub(in crate::node) asker: Asker,
+    pub(in crate::node) as_etcd: Option<Arc<AsEtcd>>,
     pub(in crate::node) board: Board,
     pub(in crate::node) gate: Arc<Gate>,
     pub(in crate::node) logins: Logins,
@@ -88,6 +90,10 @@ impl Board {
 impl kvd_etcd::Node for Backend {
     fn standing(&self) -> Standing {
         *self.board.standing.lock()
+    }
+
+    fn profile(&self) -> Option<&Profile> {
+        self.as_etcd.as_ref().map(|it| &it.profile)
     }
 
     fn change_of_standing(&self) -> BoxFuture<'_, ()> {
@@ -164,7 +170,10 @@ impl kvd_etcd::Node for Backend {
     }
 
     fn bearer<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Result<Principal, LoginFailure>> {
-        Box::pin(async { Ok(self.logins.prolonged_bearer(token).await?) })
+        match self.profile().is_none_or(|it| it.prolongs_tokens) {
+            true => Box::pin(async { Ok(self.logins.prolonged_bearer(token).await?) }),
+            false => Box::pin(async { Ok(self.logins.bearer(token).await?) }),
+        }
     }
 
     fn hash<'a>(&'a self, password: &'a [u8]) -> BoxFuture<'a, Result<PasswordHash, LoginFailure>> {

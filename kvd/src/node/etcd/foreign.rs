@@ -28,6 +28,8 @@ pub(super) struct ForeignFiles {
 
 #[derive(Clone)]
 struct Paths {
+    /// What the files are added to.
+    bare: Foreign,
     certificate: Option<EtcdCertificate>,
     client_ca: Option<PathBuf>,
     client_crl: Option<PathBuf>,
@@ -39,10 +41,12 @@ impl ForeignFiles {
     /// A file cannot be used.
     pub(super) fn load(
         config: &EtcdConfig,
+        bare: Foreign,
         access: Access,
         gate: Arc<Gate>,
     ) -> Result<ForeignFiles, Failure> {
         let paths = Paths {
+            bare,
             certificate: config.certificate.clone(),
             client_ca: config.client_ca.clone(),
             client_crl: config.client_crl.clone(),
@@ -110,7 +114,7 @@ impl Paths {
 
     /// An error comes with its file.
     fn read(&self) -> Result<Foreign, (PathBuf, CredentialError)> {
-        let mut foreign = Foreign::default();
+        let mut foreign = self.bare.clone();
         if let Some(own) = &self.certificate {
             let read = foreign.with_certificate(&own.cert, &own.key, self.access);
             foreign = read.map_err(|error| (file_of(own, &error).to_owned(), error))?;

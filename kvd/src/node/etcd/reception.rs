@@ -12,13 +12,14 @@ use std::sync::Arc;
 use kvd_account::{Lobby, Seat, Slot, Slots};
 use kvd_api::auth::Principal;
 use kvd_api::protocol::Refusal;
+use kvd_etcd::profile::Scope;
 use kvd_etcd::{Caller, Server};
 use raft_net::SecureStream;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 
-use crate::config::EtcdConfig;
+use crate::config::{EtcdConfig, EtcdPort};
 use crate::node::audit::Audit;
 use crate::node::entrance::Entrance;
 use crate::node::farewell::Presence;
@@ -37,12 +38,14 @@ trait Stream: AsyncRead + AsyncWrite + Unpin + Send + 'static {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> Stream for S {}
 
-/// The connections of the listener.
+/// The connections of one port.
 pub(super) struct Reception {
     pub(super) server: Server,
     pub(super) gate: Arc<Gate>,
     pub(super) audit: Arc<Audit>,
     pub(super) config: EtcdConfig,
+    pub(super) port: EtcdPort,
+    pub(super) is_as_etcd: bool,
     pub(super) slots: Arc<Slots>,
     pub(super) problems: KnownProblems,
 }
@@ -90,11 +93,13 @@ impl Reception {
             }
             Ok(Opened::Secure(stream)) => self.serve_secure(stream, guest).await,
             Ok(Opened::Refused(stream)) => {
-                self.refuse(
-                    guest.remote,
-                    None,
-                    "TLS is required beyond loopback, unless etcd.allow_without_tls is set",
-                );
+                let why = match self.is_as_etcd {
+                    true => "the URL of this port has https, so TLS is required",
+                    false => {
+                        "TLS is required beyond loopback, unless etcd.allow_without_tls is set"
+                    }
+                };
+                self.refuse(guest.remote, None, why);
                 tokio::select! {
                     // The connection is over in any case.
                     _ = ask_for_tls(stream) => {}
@@ -115,7 +120,10 @@ impl Reception {
         if !matches!(stream.peek(&mut first).await, Ok(1)) {
             return Ok(Opened::Closed);
         }
-        match (first, self.config.allows_plain()) {
+        match (first, self.port.takes_plain) {
+            ([TLS_HANDSHAKE], _) if !self.port.takes_tls => Err(io::Error::other(
+                "the URL of this port has http, so it has no TLS",
+            )),
             ([TLS_HANDSHAKE], _) => {
                 let foreign = self.gate.foreign.borrow().clone();
                 Ok(Opened::Secure(
@@ -138,6 +146,7 @@ impl Reception {
                 is_admin: self.is_admin(&guest),
             },
             true => return self.serve_without_certificate(stream, guest).await,
+            false if self.is_as_etcd => Proof::ForeignCertificate(&chain),
             false => self.gate.proof_of(&chain),
         };
         self.serve(stream, guest, proof).await;
@@ -145,7 +154,8 @@ impl Reception {
 
     /// Whether a caller without a certificate is an administrator.
     fn is_admin(&self, guest: &Guest) -> bool {
-        self.config.anonymous_admin && guest.remote.ip().to_canonical().is_loopback()
+        self.is_as_etcd
+            || self.config.anonymous_admin && guest.remote.ip().to_canonical().is_loopback()
     }
 
     /// Serves a connection as long as its proof counts.
@@ -155,12 +165,20 @@ impl Reception {
             Ok(visitor) => visitor,
             Err(why) => {
                 self.refuse(guest.remote, self.gate.identify(proof).ok().as_ref(), &why);
-                return self
-                    .serve_probes(stream, guest, Caller::refused(&why, from))
-                    .await;
+                if !self.is_as_etcd {
+                    self.serve_probes(stream, guest, Caller::refused(&why, from))
+                        .await;
+                }
+                return;
             }
         };
         let is_tls = !matches!(proof, Proof::PlainEtcd { .. });
+        let caller = Caller::known(visitor.principal.clone(), from, is_tls);
+        if self.port.scope == Scope::Probes {
+            return self
+                .serve_probes(stream, guest, caller.with_any_host())
+                .await;
+        }
         let _slot = match self.take_slot(guest.remote, &visitor.principal, None) {
             Ok(slot) => slot,
             Err(why) => {
@@ -170,7 +188,7 @@ impl Reception {
         };
         guest.seat.leave_as_client();
         let trail = self.audit.trail("etcd", Some(guest.remote), Some(&visitor));
-        let caller = Caller::known(visitor.principal.clone(), from, is_tls).audited(trail);
+        let caller = caller.audited(trail).within(self.port.scope);
         let caller = if self.config.allow_without_tls {
             caller.with_any_host()
         } else {
@@ -243,7 +261,7 @@ impl Reception {
 
     async fn serve_probes(&self, stream: impl Stream, mut guest: Guest, caller: Caller) {
         tokio::select! {
-            () = self.server.serve(stream, caller) => {}
+            () = self.server.serve(stream, caller.within(self.port.scope)) => {}
             () = &mut guest.seat => {}
         }
     }

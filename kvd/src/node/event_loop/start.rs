@@ -113,6 +113,7 @@ impl EventLoop {
         let farewell = Farewell::default();
         let backend = Backend {
             asker: asker.clone(),
+            as_etcd: config.as_etcd.clone(),
             board: Board::default(),
             problems: KnownProblems::default(),
             budget: found.budget,
@@ -197,6 +198,7 @@ impl EventLoop {
             address,
             http,
             etcd: etcd.as_ref().map(|listener| listener.port.address),
+            is_ready: etcd.as_ref().map(|it| it.port.is_ready.clone()),
             asker,
         });
         let shared = Shared {

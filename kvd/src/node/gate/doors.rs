@@ -7,12 +7,16 @@ use kvd_api::control::Callers;
 use kvd_api::protocol::Response;
 
 use super::{Gate, Proof};
-use crate::config::Config;
+use crate::config::{Config, EtcdConfig};
 
 /// The ways in that the configuration opens. None of them changes without a restart.
 pub(super) fn of(config: &Config) -> Callers {
     let shown = |path: &PathBuf| path.display().to_string();
     let plain_etcd = config.etcd.as_ref().filter(|it| it.allows_anonymous());
+    let ports = |etcd: &EtcdConfig| match &config.as_etcd {
+        Some(it) => Vec::from_iter(it.open_ports().map(|it| it.to_string())).join(", "),
+        None => etcd.listen.to_string(),
+    };
     Callers {
         seen: Vec::new(),
         socket: config.node.socket.as_ref().map(shown),
@@ -23,17 +27,24 @@ pub(super) fn of(config: &Config) -> Callers {
             .map(shown),
         anonymous_admin: plain_etcd
             .filter(|it| it.anonymous_admin)
-            .map(|it| it.listen.to_string()),
+            .map(ports)
+            .filter(|it| !it.is_empty()),
         open_http: config
             .http
             .listen
             .filter(|it| it.ip().is_loopback())
             .map(|it| it.to_string()),
-        open_etcd: plain_etcd.map(|it| it.listen.to_string()),
+        open_etcd: plain_etcd.map(ports).filter(|it| !it.is_empty()),
     }
 }
 
 pub(super) fn warnings(config: &Config) -> Vec<String> {
+    if let Some(as_etcd) = &config.as_etcd {
+        let ports = as_etcd.open_ports().filter(|it| !it.ip().is_loopback());
+        return ports
+            .map(|it| format!("while auth is off, every caller at {it} is an administrator"))
+            .collect();
+    }
     let settings = config.etcd.iter().flat_map(|it| {
         [
             (it.allow_without_tls, "allow_without_tls"),

@@ -94,7 +94,10 @@ impl Draft<'_> {
             RightsChange::AddUser { user, password } => self.add_user(user, password),
             RightsChange::EnsureUser { user } if self.table.users.contains_key(&user) => Ok(()),
             RightsChange::EnsureUser { user } => self.add_user(user, None),
-            RightsChange::RemoveUser { user } => self.remove_user(&user),
+            RightsChange::RemoveUser { user } => self
+                .remove_user(&user)
+                .map(|had_password| self.cut_off(&user, !had_password)),
+            RightsChange::RemoveUserOnly { user } => self.remove_user(&user).map(drop),
             RightsChange::SetPassword { user, password } => {
                 self.change_user(&user).map(|user| user.password = password)
             }
@@ -188,12 +191,12 @@ impl Draft<'_> {
         at_most("users", self.table.users.len(), USERS_MAX)
     }
 
-    fn remove_user(&mut self, name: &str) -> Done {
+    /// Returns whether the user had a password.
+    fn remove_user(&mut self, name: &str) -> Result<bool, RightsRefusal> {
         self.keep_root(name == ROOT)?;
         let has_password = self.change_user(name)?.password.is_some();
         self.table.users.remove(name);
-        self.cut_off(name, !has_password);
-        Ok(())
+        Ok(has_password)
     }
 
     fn grant_role(&mut self, name: &str, role: String) -> Done {

@@ -17,6 +17,8 @@ const SERIES: &str =
     etcd_server_id etcd_server_is_learner etcd_server_leader_changes_seen_total
     etcd_server_proposals_failed_total etcd_server_quota_backend_bytes etcd_server_version
     grpc_server_handled_total grpc_server_handling_seconds_bucket grpc_server_started_total
+    etcd_mvcc_delete_total etcd_mvcc_range_total etcd_mvcc_txn_total etcd_server_health_failures
+    etcd_debugging_mvcc_compact_revision etcd_debugging_mvcc_watch_stream_total
     process_max_fds process_resident_memory_bytes";
 
 fn post(cluster: &Cluster, path: &str, body: &Value) -> HttpAnswer {

@@ -1,8 +1,11 @@
 //! The image and the Compose file.
 
-use kvd_tests::{commands_of_chapter, commands_of_opening, eventually};
+use kvd_tests::{
+    build_tool, commands_of_chapter, commands_of_opening, eventually, run_build, target_dir,
+};
+use test_tier::{need_long, need_programs, skip};
 
-use super::{IMAGE, ROOT, UPGRADE, build_old_image, follow, on_docker, shell};
+use super::{BESIDE, IMAGE, ROOT, UPGRADE, build_old_image, follow, on_docker, shell};
 
 const COMPOSE: &str = "guides/compose.md";
 const CONTAINERS: &str = include_str!("../../../../docs/guides/containers.md");
@@ -77,5 +80,76 @@ fn old_builder_makes_an_image_that_serves_in_one_line() {
         eventually("a write", || shell("etcdctl put color red").code == 0);
         assert!(shell("docker logs one").ok().contains("this node is open"));
         shell("docker stop one").ok();
+    });
+}
+
+const IN_ETCDS_PLACE: &str = "
+services:
+  plain:
+    image: IMAGE
+    user: root
+    read_only: true
+    environment: [ETCD_SNAPSHOT_COUNT=50000]
+    command: etcd -advertise-client-urls=http://127.0.0.1:2379 -listen-client-urls http://0.0.0.0:2379 -data-dir /etcd
+    volumes: [./of-root:/etcd]
+    ports: [2379:2379]
+    healthcheck: &check {test: [CMD, etcdctl, endpoint, health], interval: 1s, retries: 60}
+  bitnami:
+    image: IMAGE
+    user: '1001'
+    environment: [ETCD_ROOT_PASSWORD=secret, ETCDCTL_USER=root:secret]
+    volumes: [data:/bitnami/etcd]
+    ports: [12379:2379]
+    healthcheck: *check
+volumes:
+  data:
+";
+
+#[test]
+fn files_for_etcd_start_the_second_image_and_keep_their_keys() {
+    let files = target_dir().join("etcd-image");
+    // Go may need the network.
+    if std::env::var_os(BESIDE).is_none() {
+        if let Err(missing) = need_long().and_then(|()| need_programs(&["go"])) {
+            return skip(&missing);
+        }
+        run_build(build_tool(&format!("{ROOT}/deploy/etcd-files")).arg(&files));
+    }
+    on_docker(|| {
+        let image = format!("{IMAGE}-etcd");
+        shell(&format!("cp -a {files:?} target; docker build -f deploy/etcd.Containerfile --build-arg PROGRAMS=prebuilt -t {image} .")).ok();
+        assert!(
+            files
+                .join("usr/share/licenses/go.etcd.io/etcd/etcdutl/v3/LICENSE")
+                .exists()
+        );
+        shell(&format!("docker run --rm {image} etcdutl version")).ok();
+        std::fs::write("compose.yaml", IN_ETCDS_PLACE.replace("IMAGE", &image)).unwrap();
+        let (compose, second) = (
+            "docker-compose -p moved",
+            "etcdctl --endpoints 127.0.0.1:12379",
+        );
+        shell(&format!("mkdir -m 755 of-root; {compose} up --wait")).ok();
+        shell(&format!(
+            "etcdctl put color red; {second} --user root:secret put color blue"
+        ))
+        .ok();
+        shell(&format!("{compose} down; {compose} up --wait")).ok();
+        assert_eq!(
+            shell(&format!(
+                "etcdctl get color; {second} --user root:secret get color"
+            ))
+            .ok(),
+            "color\nred\ncolor\nblue\n"
+        );
+        assert!(
+            shell(&format!("{second} get color"))
+                .stderr
+                .contains("user name is empty")
+        );
+        shell(&format!(
+            "{compose} exec -T plain kvctl --data-dir /etcd status; {compose} down --volumes"
+        ))
+        .ok();
     });
 }

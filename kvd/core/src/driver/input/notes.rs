@@ -42,6 +42,11 @@ impl Driver {
             Note::Outgrown => replica.memory.is_outgrown = true,
             Note::OtherWatchers(count) => self.watches.others = count,
             Note::Leaving => replica.is_leaving = true,
+            Note::CampaignIfAlone => {
+                if replica.node.configuration().voters.len() == 1 {
+                    replica.node.campaign();
+                }
+            }
             Note::HasReserve => replica.space.reserve.exists = true,
             Note::HasHelper { turn_keys } => replica.helper.turn_keys = Some(turn_keys),
             Note::RequestBytesMax(bytes) => replica.request_bytes_max = bytes,

@@ -50,7 +50,11 @@ async fn hash(call: &Call, password: &str, hashed: &str) -> Result<Option<Passwo
 }
 
 pub(crate) async fn delete(call: &Call, request: AuthName) -> Result<Answer, Status> {
-    change(call, RightsChange::RemoveUser { user: request.name }).await
+    let user = request.name;
+    match call.shared.node.profile() {
+        Some(_) => change(call, RightsChange::RemoveUserOnly { user }).await,
+        None => change(call, RightsChange::RemoveUser { user }).await,
+    }
 }
 
 pub(crate) async fn grant(

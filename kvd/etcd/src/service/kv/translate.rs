@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use kvd_api::command::CmpOp;
-use kvd_api::nested::{Action, Comparison, Field, NestedTxn, PARTS_MAX};
+use kvd_api::nested::{Action, Comparison, Field, LONG_PARTS_MAX, NestedTxn};
 use kvd_api::span::Span;
 use kvd_etcd_proto::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, Error, PutRequest, RangeRequest,
@@ -11,10 +11,6 @@ use kvd_etcd_proto::{
 use tonic::Status;
 
 use crate::service::keys;
-
-/// The longest list of a transaction, unless the node allows more. A nested one gets what the lists
-/// around it have left.
-const TXN_OPS_MAX: usize = 128;
 
 /// A step of a transaction.
 pub(super) enum Step<'a> {
@@ -35,9 +31,10 @@ impl Step<'_> {
     }
 }
 
+/// `ops_max`: the longest list. A nested transaction gets what the lists around it have left.
 pub(super) fn txn(request: &TxnRequest, ops_max: usize) -> Result<NestedTxn, Status> {
     let mut parts = 0;
-    let txn = level(request, ops_max.max(TXN_OPS_MAX), &mut parts)?;
+    let txn = level(request, ops_max, &mut parts)?;
     match txn.written_twice() {
         Some(_) => Err(Error::DuplicateKey.into()),
         None => Ok(txn),
@@ -52,7 +49,7 @@ fn level(request: &TxnRequest, ops_max: usize, parts: &mut usize) -> Result<Nest
     ];
     let longest = lengths.into_iter().max().unwrap_or(0);
     *parts += lengths.into_iter().sum::<usize>();
-    if longest > ops_max || *parts > PARTS_MAX {
+    if longest > ops_max || *parts > LONG_PARTS_MAX {
         return Err(Error::TooManyOps.into());
     }
     let when = request.compare.iter().map(comparison);

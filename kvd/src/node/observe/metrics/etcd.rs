@@ -15,6 +15,8 @@ use super::{SNAPSHOT_UNIT_US, Scrape, counter, gauge, histogram};
 pub(crate) struct EtcdFacts {
     bytes: u64,
     puts: u64,
+    deletions: u64,
+    oldest_revision: u64,
     keys: u64,
     revision: u64,
 }
@@ -25,6 +27,8 @@ impl EtcdFacts {
         store.map_or_else(EtcdFacts::default, |store| EtcdFacts {
             bytes: store.data_sizes().total(),
             puts: store.put_count(),
+            deletions: store.delete_count(),
+            oldest_revision: store.oldest_revision(),
             keys: store.key_count() as u64,
             revision: store.revision(),
         })
@@ -83,6 +87,11 @@ impl Scrape {
             ),
             ("etcd_debugging_mvcc_keys_total", "Keys", facts.keys),
             (
+                "etcd_debugging_mvcc_compact_revision",
+                "The oldest revision that can be read",
+                facts.oldest_revision,
+            ),
+            (
                 "etcd_debugging_mvcc_current_revision",
                 "The revision of the store",
                 facts.revision,
@@ -123,6 +132,11 @@ impl Scrape {
                 "etcd_mvcc_put",
                 "Values that the node has applied",
                 facts.puts,
+            ),
+            (
+                "etcd_mvcc_delete",
+                "Deletions that the node has applied",
+                facts.deletions,
             ),
         ] {
             counter(encoder, name, help, None, value)?;

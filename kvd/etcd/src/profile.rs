@@ -1,0 +1,84 @@
+//! What etcd's flags decide about the API of a node that is started with them.
+
+use std::fmt;
+use std::time::Duration;
+
+use kvd_api::auth::{ANONYMOUS_ADMIN, Principal, Role};
+
+/// With a profile, the server admits whom etcd admits. See `docs/dev/design/031`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Profile {
+    /// The name of this member as it was given.
+    pub name: String,
+    /// Its URLs for peers. They are shown while the member has `peer_address`.
+    pub peer_urls: Vec<String>,
+    /// The `HOST:PORT` that was derived from them.
+    pub peer_address: String,
+    /// Its URLs for clients.
+    pub client_urls: Vec<String>,
+    /// The longest list of a transaction.
+    pub txn_ops: usize,
+    /// The largest write.
+    pub request_bytes: usize,
+    /// The time after which quiet watchers with `progress_notify` hear of the revision.
+    pub notify_after: Duration,
+    /// What automatic compaction keeps; `None` turns it off.
+    pub retention: Option<Retention>,
+    /// Whether the common name of a certificate is a user.
+    pub names_users: bool,
+    /// Whether each use of a token begins its lifetime again.
+    pub prolongs_tokens: bool,
+    /// The hosts that plain HTTP requests may name, other than those of gRPC; empty for all.
+    pub hosts: Vec<String>,
+    /// Whether the calls are served as JSON too.
+    pub has_gateway: bool,
+    /// If auth is off at a start, `root` gets this password, and auth is enabled.
+    pub root_password: Option<Password>,
+}
+
+/// The past revisions that are kept at least.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Retention {
+    /// Those of this time.
+    Period(Duration),
+    /// This many.
+    Revisions(u64),
+}
+
+/// A text that is never printed.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Password(pub String);
+
+/// What a port serves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// Everything.
+    All,
+    /// Only gRPC.
+    Grpc,
+    /// All but gRPC.
+    Http,
+    /// Only probes and metrics.
+    Probes,
+}
+
+impl Profile {
+    /// Whose rights a connection has. The name `root` is a user like any other.
+    pub(crate) fn principal_of(&self, shown: Principal) -> Principal {
+        match self.names_users && !shown.borrowed().is_anonymous() {
+            true => Principal::new(Role::Client, shown.name),
+            false => anybody(),
+        }
+    }
+}
+
+/// It may do everything while auth is off, and nothing afterwards. The store decides that in the log.
+pub(crate) fn anybody() -> Principal {
+    Principal::new(Role::Admin, ANONYMOUS_ADMIN)
+}
+
+impl fmt::Debug for Password {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("(hidden)")
+    }
+}

@@ -1,0 +1,107 @@
+//! `kvd etcd`: translates etcd's flags into kvd's settings, and runs the same node as `kvd run`.
+//!
+//! With the same flags, kvd admits whom etcd admits, and nobody else. See `docs/dev/design/031`.
+
+mod bitnami;
+mod config_file;
+mod directory;
+mod flags;
+mod given;
+mod log;
+mod member;
+mod ports;
+mod settings;
+mod url;
+
+use std::ffi::OsString;
+use std::path::Path;
+
+use kvd_etcd::ETCD_VERSION;
+use tracing::Level;
+
+use self::given::Given;
+use super::args::LogFormat;
+use super::logging::Logging;
+use super::report::Task;
+use super::service::{self, Ended};
+use super::{explain, fail, handle_unreadable_pages, node_files, print};
+use crate::config::Config;
+use crate::exit::{ExitCode, Failure};
+use crate::node::Allocator;
+
+/// The arguments for etcd, if the program was called as `etcd` or as `kvd etcd`.
+pub(super) fn words_of_process() -> Option<Vec<OsString>> {
+    let mut words = std::env::args_os();
+    let is_etcd = Path::new(&words.next()?).ends_with("etcd") || words.next()? == "etcd";
+    is_etcd.then(|| words.collect())
+}
+
+/// Whether etcd has a flag with this name.
+pub(super) fn is_flag(name: &str) -> bool {
+    flags::find(name).is_some()
+}
+
+pub(super) fn main(words: &[OsString], allocator: Allocator) -> std::process::ExitCode {
+    let (failure, logging) = match read(words) {
+        Ok(None) => return ExitCode::Clean.into(),
+        Ok(Some((given, logging))) => match run(&given, &logging, allocator) {
+            Ok(()) => return ExitCode::Clean.into(),
+            Err(failure) => (node_files::name_owner(failure), logging),
+        },
+        Err(failure) => (failure, Logging::start("info", LogFormat::Auto)),
+    };
+    fail(&failure, &Task::Other, &logging)
+}
+
+/// Reads all that is given, and starts the log. `None` if the words only ask for a text.
+fn read(words: &[OsString]) -> Result<Option<(Given, Logging)>, Failure> {
+    let mut given = Given::of_words(words)?;
+    if given.is_on("help")? || given.is_on("h")? {
+        return print(&flags::help()).map(|()| None);
+    }
+    if given.is_on("version")? {
+        let own = env!("KVD_VERSION");
+        return print(&format!(
+            "etcd Version: {ETCD_VERSION}\nServed by kvd {own}\n"
+        ))
+        .map(|()| None);
+    }
+    let bitnami = bitnami::Image::of_process()?;
+    let file = given.text("config-file").map(str::to_owned);
+    let file = file
+        .or(given::variable("ETCD_CONFIG_FILE")?)
+        .or_else(|| bitnami.as_ref()?.config_file());
+    match &file {
+        Some(file) => given = config_file::read(Path::new(file))?,
+        None => given.add_variables(bitnami.is_some())?,
+    }
+    if let Some(image) = bitnami {
+        image.add_defaults(&mut given, file.is_some())?;
+    }
+    given.check_refused()?;
+    let logging = log::start(&given)?;
+    Ok(Some((given, logging)))
+}
+
+fn run(given: &Given, logging: &Logging, allocator: Allocator) -> Result<(), Failure> {
+    handle_unreadable_pages()?;
+    tracing::info!(version = env!("KVD_VERSION"), "kvd starts as etcd");
+    given.log_notes();
+    let (sources, as_etcd) = settings::translate(given)?;
+    let loaded = Config::load_as(&sources, Some(&as_etcd.into()))
+        .map_err(|error| explain(&error, logging))?;
+    for warning in &loaded.warnings {
+        logging.say(Level::WARN, warning);
+    }
+    if service::run(sources, loaded, Default::default(), logging, allocator)? == Ended::Removed {
+        logging.say(
+            Level::WARN,
+            "this node was removed from the cluster, and its data directory may be deleted",
+        );
+    }
+    Ok(())
+}
+
+fn refusal(what: impl std::fmt::Display) -> Failure {
+    Failure::new(ExitCode::Configuration, what)
+}

@@ -1,0 +1,148 @@
+//! Reads the file of `--config-file` into the flags that its keys stand for.
+
+use std::path::Path;
+
+use yaml_rust2::{Yaml, YamlLoader};
+
+use super::flags::{self, Flag};
+use super::given::Given;
+use super::refusal;
+use crate::exit::Failure;
+
+/// The keys of the sections for TLS, each with its flag for clients and for peers.
+const TLS_KEYS: [[&str; 3]; 10] = [
+    ["cert-file", "cert-file", "peer-cert-file"],
+    ["key-file", "key-file", "peer-key-file"],
+    [
+        "client-cert-file",
+        "client-cert-file",
+        "peer-client-cert-file",
+    ],
+    ["client-key-file", "client-key-file", "peer-client-key-file"],
+    [
+        "client-cert-auth",
+        "client-cert-auth",
+        "peer-client-cert-auth",
+    ],
+    ["trusted-ca-file", "trusted-ca-file", "peer-trusted-ca-file"],
+    ["auto-tls", "auto-tls", "peer-auto-tls"],
+    ["allowed-cn", "", "peer-cert-allowed-cn"],
+    [
+        "allowed-hostname",
+        "client-cert-allowed-hostname",
+        "peer-cert-allowed-hostname",
+    ],
+    [
+        "skip-client-san-verification",
+        "",
+        "peer-skip-client-san-verification",
+    ],
+];
+
+/// Keys without a flag that may restrict access. etcd also takes the names of its fields in Go.
+const REFUSED: &str = "allowed-cn discovery-config clienttlsinfo peertlsinfo hostwhitelist \
+    listenclienturls listenclienthttpurls listenpeerurls";
+
+#[derive(Clone, Copy)]
+enum Section {
+    Top,
+    Clients,
+    Peers,
+}
+
+pub(super) fn read(file: &Path) -> Result<Given, Failure> {
+    let read = || {
+        let text = std::fs::read_to_string(file).map_err(|error| error.to_string())?;
+        let documents = YamlLoader::load_from_str(text.trim_start_matches('\u{feff}'))
+            .map_err(|error| error.to_string())?;
+        let mut given = Given::default();
+        add_all(
+            &mut given,
+            documents.first().unwrap_or(&Yaml::Null),
+            Section::Top,
+        )
+        .map(|()| given)
+    };
+    read().map_err(|why| {
+        refusal(format!("the configuration file cannot be used: {why}")).in_file(file)
+    })
+}
+
+fn add_all(given: &mut Given, keys: &Yaml, section: Section) -> Result<(), String> {
+    let keys = match keys {
+        Yaml::Hash(keys) => keys,
+        Yaml::Null => return Ok(()),
+        _ => {
+            return Err(
+                "the file and its sections must consist of lines such as `name: value`".to_owned(),
+            );
+        }
+    };
+    for (key, value) in keys {
+        // Go matches keys in any case.
+        let key = scalar(key).unwrap_or_default().to_lowercase();
+        match (section, key.as_str()) {
+            (_, "<<") => add_all(given, value, section)?,
+            (Section::Top, "client-transport-security") => add_all(given, value, Section::Clients)?,
+            (Section::Top, "peer-transport-security") => add_all(given, value, Section::Peers)?,
+            _ => add(given, &key, value, section)?,
+        }
+    }
+    Ok(())
+}
+
+fn add(given: &mut Given, key: &str, value: &Yaml, section: Section) -> Result<(), String> {
+    let text = match value {
+        Yaml::Array(list) => list
+            .iter()
+            .map(scalar)
+            .collect::<Option<Vec<_>>>()
+            .map(|it| it.join(",")),
+        value => scalar(value),
+    };
+    if text.as_deref() == Some("") && value.as_vec().is_none_or(Vec::is_empty) {
+        return Ok(());
+    }
+    let Some(flag) = flag_of(key, section) else {
+        if REFUSED.split(' ').any(|it| it == key) {
+            return Err(format!("`{key}` is not supported"));
+        }
+        given.warnings.push(format!(
+            "the key {key:?} has no effect at its place in the file"
+        ));
+        return Ok(());
+    };
+    let text = text.ok_or_else(|| format!("`{key}` must be a value or a list of values"))?;
+    let text = match text.to_lowercase().as_str() {
+        // etcd reads YAML 1.1.
+        "y" | "yes" | "on" if flag.is_switch => "true".to_owned(),
+        "n" | "no" | "off" if flag.is_switch => "false".to_owned(),
+        _ if flag.name == "watch-progress-notify-interval" && value.as_i64().is_some() => {
+            text + "ns"
+        }
+        _ => text,
+    };
+    given.set(flag.name, &text, &format!("the key {key}"));
+    Ok(())
+}
+
+fn flag_of(key: &str, section: Section) -> Option<Flag> {
+    let row = TLS_KEYS.iter().find(|row| row[0] == key);
+    match section {
+        Section::Top => flags::find(key).filter(|it| !TLS_KEYS.as_flattened().contains(&it.name)),
+        Section::Clients => flags::find(row?[1]),
+        Section::Peers => flags::find(row?[2]),
+    }
+}
+
+fn scalar(value: &Yaml) -> Option<String> {
+    match value {
+        Yaml::String(text) => Some(text.clone()),
+        // Helm writes large numbers with an exponent.
+        Yaml::Real(_) => value.as_f64().map(|it| it.to_string()),
+        Yaml::Integer(number) => Some(number.to_string()),
+        Yaml::Boolean(is_on) => Some(is_on.to_string()),
+        Yaml::Null => Some(String::new()),
+        Yaml::Array(_) | Yaml::Hash(_) | Yaml::Alias(_) | Yaml::BadValue => None,
+    }
+}

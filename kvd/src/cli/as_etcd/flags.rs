@@ -1,0 +1,238 @@
+//! The table of all flags of etcd 3.4 to 3.7. The help and the reference are made from it.
+
+use self::Treatment::{Honoured, Ignored, Refused};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Treatment {
+    Honoured,
+    /// Never for a flag that restricts access.
+    Ignored,
+    Refused,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Flag {
+    pub(super) name: &'static str,
+    pub(super) is_switch: bool,
+    pub(super) treatment: Treatment,
+    pub(super) note: &'static str,
+}
+
+/// A name that ends in `=` takes a value.
+const TABLE: &[(Treatment, &str, &str)] = &[
+    (
+        Honoured,
+        "name=",
+        "The name in `member list`. It may change between starts.",
+    ),
+    (
+        Honoured,
+        "data-dir=",
+        "Gets `data` and the admin socket, which `kvctl --data-dir` finds.",
+    ),
+    (
+        Honoured,
+        "config-file= version help h",
+        "As in etcd. A file replaces all flags and ETCD_* variables.",
+    ),
+    (
+        Honoured,
+        "listen-client-urls= listen-client-http-urls= listen-metrics-urls= \
+         advertise-client-urls=",
+        "With http or https. Unix sockets are refused.",
+    ),
+    (
+        Honoured,
+        "listen-peer-urls= initial-advertise-peer-urls=",
+        "Peers use UDP, at one URL: the first that is not on loopback, if any.",
+    ),
+    (
+        Honoured,
+        "initial-cluster= initial-cluster-state=",
+        "Several members are refused, and so is `existing` without data.",
+    ),
+    (
+        Honoured,
+        "cert-file= key-file= auto-tls self-signed-cert-validity= trusted-ca-file= \
+         client-crl-file=",
+        "Changed files are loaded again, the CA too.",
+    ),
+    (
+        Honoured,
+        "client-cert-auth client-cert-allowed-hostname=",
+        "They need --trusted-ca-file. The CAs of the system are never trusted.",
+    ),
+    (
+        Honoured,
+        "cipher-suites= tls-min-version= tls-max-version=",
+        "Of the suites for TLS 1.2, kvd has ECDHE with AES-GCM or ChaCha20.",
+    ),
+    (
+        Honoured,
+        "peer-cert-file= peer-key-file= peer-trusted-ca-file= peer-client-cert-auth \
+         peer-client-cert-file= peer-client-key-file= peer-cert-allowed-cn= \
+         peer-cert-allowed-hostname= peer-crl-file= peer-auto-tls \
+         peer-skip-client-san-verification initial-cluster-token=",
+        "No peer is admitted, unless KVD_CLUSTER_SECRET_FILE is set.",
+    ),
+    (
+        Honoured,
+        "host-whitelist= enable-grpc-gateway cors=",
+        "Requests of web pages are refused, whatever their origin.",
+    ),
+    (
+        Honoured,
+        "auth-token= auth-token-ttl=",
+        "Tokens are kvd's own. With `jwt`, they end after its `ttl` even if in use.",
+    ),
+    (
+        Honoured,
+        "max-txn-ops= max-request-bytes=",
+        "Up to 10,000 operations, and nearly 4 MiB.",
+    ),
+    (
+        Honoured,
+        "auto-compaction-mode= auto-compaction-retention=",
+        "Past revisions are also dropped beyond 512 MiB, or if memory is short.",
+    ),
+    (
+        Honoured,
+        "heartbeat-interval= election-timeout= watch-progress-notify-interval=",
+        "As in etcd.",
+    ),
+    (
+        Honoured,
+        "log-level= debug log-format= log-outputs=",
+        "The lines and their fields are kvd's own.",
+    ),
+    (
+        Ignored,
+        "quota-backend-bytes=",
+        "The memory budget limits the data; KVD_LIMITS_MEMORY_BYTES sets it.",
+    ),
+    (Ignored, "wal-dir=", "The log lies in the data directory."),
+    (
+        Ignored,
+        "snapshot-count= snapshot-catchup-entries= max-snapshots= max-wals=",
+        "Snapshots follow the size of the log.",
+    ),
+    (
+        Ignored,
+        "backend-batch-interval= backend-batch-limit= backend-bbolt-freelist-type= \
+         bootstrap-defrag-threshold-megabytes= compaction-batch-limit= \
+         compaction-sleep-interval= memory-mlock experimental-stop-grpc-service-on-defrag \
+         experimental-txn-mode-write-with-shared-buffer",
+        "kvd has no bbolt database.",
+    ),
+    (Ignored, "unsafe-no-fsync", "Every write is synced."),
+    (
+        Ignored,
+        "feature-gates= corrupt-check-time= compact-hash-check-time= \
+         experimental-compact-hash-check-enabled experimental-initial-corrupt-check \
+         experimental-enable-lease-checkpoint experimental-enable-lease-checkpoint-persist",
+        "kvd always checks its data, and leases always keep their time.",
+    ),
+    (
+        Ignored,
+        "pre-vote strict-reconfig-check initial-election-tick-advance max-learners= \
+         downgrade-check-time=",
+        "kvd has its own checks for elections and changes of members.",
+    ),
+    (
+        Ignored,
+        "max-concurrent-streams= grpc-keepalive-min-time= grpc-keepalive-interval= \
+         grpc-keepalive-timeout= raft-read-timeout= raft-write-timeout= socket-reuse-address \
+         socket-reuse-port",
+        "Connections need no tuning; the memory budget bounds them.",
+    ),
+    (
+        Ignored,
+        "client-cert-file= client-key-file=",
+        "The node does not dial its own port for clients.",
+    ),
+    (Ignored, "bcrypt-cost=", "Passwords are hashed with PBKDF2."),
+    (
+        Ignored,
+        "enable-v2 v2-deprecation= experimental-enable-v2v3=",
+        "Version 2 of the API is not served.",
+    ),
+    (Ignored, "metrics=", "All metrics are always served."),
+    (
+        Ignored,
+        "logger= log-package-levels= enable-log-rotation log-rotation-config-json= \
+         warning-apply-duration= warning-unary-request-duration=",
+        "kvd has one logger, which rotates no files.",
+    ),
+    (
+        Ignored,
+        "enable-pprof enable-distributed-tracing distributed-tracing-address= \
+         distributed-tracing-service-name= distributed-tracing-instance-id= \
+         distributed-tracing-sampling-rate=",
+        "kvd makes no profiles and no traces.",
+    ),
+    (
+        Ignored,
+        "discovery-srv-name= discovery-fallback= discovery-proxy= discovery-dial-timeout= \
+         discovery-request-timeout= discovery-keepalive-time= discovery-keepalive-timeout= \
+         discovery-insecure-transport discovery-insecure-skip-tls-verify discovery-cert= \
+         discovery-key= discovery-cacert= discovery-user= discovery-password= \
+         proxy-dial-timeout= proxy-failure-wait= proxy-read-timeout= proxy-refresh-interval= \
+         proxy-write-timeout=",
+        "Only discovery or a proxy would use it.",
+    ),
+    (
+        Refused,
+        "discovery= discovery-srv= discovery-token= discovery-endpoints=",
+        "kvd has no discovery; give --initial-cluster.",
+    ),
+    (Refused, "proxy=", "kvd is no proxy."),
+    (
+        Refused,
+        "force-new-cluster",
+        "A single member starts without it.",
+    ),
+];
+
+const INTRODUCTION: &str = "\
+Run a node of kvd with etcd's flags, variables and defaults
+
+Usage: kvd etcd [FLAGS], or etcd [FLAGS] through a link with that name
+
+A flag has one dash or two, and may begin with `experimental-`. Its variable is
+ETCD_ and its name, such as ETCD_DATA_DIR. KVD_* variables set what etcd lacks.
+
+ALLOW_NONE_AUTHENTICATION=yes, ETCD_ROOT_PASSWORD or ETCD_ROOT_PASSWORD_FILE
+select the defaults of Bitnami's image: data in /bitnami/etcd/data, and clients
+at http://0.0.0.0:2379. If auth is off at a start, that password enables it.
+";
+
+pub(super) fn all() -> impl Iterator<Item = Flag> {
+    TABLE.iter().flat_map(|&(treatment, names, note)| {
+        names.split(' ').map(move |name| Flag {
+            name: name.trim_end_matches('='),
+            is_switch: !name.ends_with('='),
+            treatment,
+            note,
+        })
+    })
+}
+
+pub(super) fn find(name: &str) -> Option<Flag> {
+    all().find(|it| it.name == name || Some(it.name) == name.strip_prefix("experimental-"))
+}
+
+pub(super) fn help() -> String {
+    let mut text = INTRODUCTION.to_owned();
+    for (treatment, title) in [
+        (Honoured, "Honoured"),
+        (Ignored, "Ignored, with a line in the log"),
+        (Refused, "Refused, unless empty or off"),
+    ] {
+        text += &format!("\n{title}:\n");
+        for (_, names, note) in TABLE.iter().filter(|row| row.0 == treatment) {
+            text.extend(names.split(' ').map(|name| format!("  --{name}\n")));
+            text += &format!("      {note}\n");
+        }
+    }
+    text
+}

@@ -1,0 +1,160 @@
+//! The TCP ports and their TLS.
+
+use std::path::PathBuf;
+
+use kvd_etcd::profile::Scope;
+use raft_net::{Access, PortRules};
+
+use super::directory::Directory;
+use super::given::Given;
+use super::refusal;
+use super::url::Url;
+use crate::config::{EtcdCertificate, EtcdConfig, EtcdPort};
+use crate::exit::Failure;
+
+pub(super) const DEFAULT_URL: &str = "http://localhost:2379";
+
+/// A port for each address. An address with both schemes takes both.
+pub(super) fn all(given: &Given) -> Result<Vec<EtcdPort>, Failure> {
+    let is_split = !given.list("listen-client-http-urls").is_empty();
+    let mut ports: Vec<EtcdPort> = Vec::new();
+    for (flag, default, scope) in [
+        (
+            "listen-client-urls",
+            Some(DEFAULT_URL),
+            if is_split { Scope::Grpc } else { Scope::All },
+        ),
+        ("listen-client-http-urls", None, Scope::Http),
+        ("listen-metrics-urls", None, Scope::Probes),
+    ] {
+        for url in Url::all(given, flag, default)? {
+            let (listen, takes_tls, takes_plain) =
+                (url.listen(given, flag)?, url.is_tls, !url.is_tls);
+            match ports
+                .iter_mut()
+                .find(|it| (it.listen, it.scope) == (listen, scope))
+            {
+                Some(same) => {
+                    same.takes_tls |= takes_tls;
+                    same.takes_plain |= takes_plain;
+                }
+                None => ports.push(EtcdPort {
+                    listen,
+                    takes_plain,
+                    takes_tls,
+                    scope,
+                }),
+            }
+        }
+    }
+    Ok(ports)
+}
+
+pub(super) fn listener(
+    given: &Given,
+    ports: &[EtcdPort],
+    dir: &Directory,
+) -> Result<EtcdConfig, Failure> {
+    let mut config = EtcdConfig::new(ports[0].listen);
+    config.anonymous_admin = true;
+    config.allow_without_tls = ports.iter().any(|it| it.takes_plain);
+    if given.text("trusted-ca-file").is_some() || given.is_on("client-cert-auth")? {
+        for port in ports
+            .iter()
+            .filter(|it| it.takes_plain && it.scope != Scope::Probes)
+        {
+            tracing::warn!(
+                "the URL of {} has http, so its clients need no certificate",
+                port.listen
+            );
+        }
+    }
+    // etcd does not read the files then.
+    if !ports.iter().any(|it| it.takes_tls) {
+        return Ok(config);
+    }
+    config.client_ca = path(given, "trusted-ca-file")?;
+    config.allow_without_cert = config.client_ca.is_none();
+    config.client_crl = path(given, "client-crl-file")?;
+    for (flag, is_set) in [
+        ("client-cert-auth", given.is_on("client-cert-auth")?),
+        (
+            "client-cert-allowed-hostname",
+            given.has("client-cert-allowed-hostname"),
+        ),
+        ("client-crl-file", config.client_crl.is_some()),
+    ] {
+        if is_set && config.allow_without_cert {
+            return Err(given.wrong(flag, "needs --trusted-ca-file"));
+        }
+    }
+    let certificate = certificate(given, dir)?;
+    if let Some(warning) = Access::Group.warning(&certificate.key) {
+        tracing::warn!("{warning}");
+    }
+    config.certificate = Some(certificate);
+    Ok(config)
+}
+
+fn certificate(given: &Given, dir: &Directory) -> Result<EtcdCertificate, Failure> {
+    match (path(given, "cert-file")?, path(given, "key-file")?) {
+        (Some(cert), Some(key)) => Ok(EtcdCertificate::new(cert, key)),
+        (None, None) if given.is_on("auto-tls")? => {
+            let mut urls = Url::all(given, "listen-client-urls", Some(DEFAULT_URL))?;
+            urls.extend(Url::all(given, "listen-client-http-urls", None)?);
+            let hosts = Vec::from_iter(
+                urls.iter()
+                    .map(|it| it.host.trim_matches(['[', ']']).to_owned()),
+            );
+            let years = given
+                .number("self-signed-cert-validity")?
+                .unwrap_or(1)
+                .clamp(1, 1_000);
+            dir.own_certificate(&hosts, years as u32)
+        }
+        _ => Err(refusal(
+            "a URL with https needs --cert-file and --key-file, or --auto-tls",
+        )),
+    }
+}
+
+fn path(given: &Given, flag: &str) -> Result<Option<PathBuf>, Failure> {
+    match given.text(flag) {
+        // Any other error would print it.
+        Some(text) if raft_net::pem::may_have_key(text) => {
+            Err(given.wrong(flag, "has a key in place of the name of a file"))
+        }
+        text => Ok(text.map(PathBuf::from)),
+    }
+}
+
+pub(super) fn rules(given: &Given) -> Result<PortRules, Failure> {
+    let version = |flag| given.one_of(flag, &["TLS1.2", "TLS1.3"]);
+    // Go has a second, shorter name for these suites.
+    let standard = |name: String| {
+        if name.ends_with("POLY1305") {
+            name + "_SHA256"
+        } else {
+            name
+        }
+    };
+    let rules = PortRules {
+        has_tls12: version("tls-min-version")? != Some("TLS1.3"),
+        has_tls13: version("tls-max-version")? != Some("TLS1.2"),
+        suites: given
+            .list("cipher-suites")
+            .into_iter()
+            .map(standard)
+            .collect(),
+        client_hosts: given.list("client-cert-allowed-hostname"),
+    };
+    if let Some(name) = rules.suites.iter().find(|it| !it.starts_with("TLS_")) {
+        return Err(given.wrong("cipher-suites", format!("has {name:?}, which is no suite")));
+    }
+    match rules.has_suite() {
+        true => Ok(rules),
+        false => Err(refusal(
+            "--cipher-suites, --tls-min-version and --tls-max-version leave no suite that kvd has",
+        )),
+    }
+}

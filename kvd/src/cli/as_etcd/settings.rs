@@ -1,0 +1,230 @@
+//! Turns etcd's flags into kvd's settings.
+
+use std::fmt::Display;
+use std::path::Path;
+use std::time::Duration;
+
+use kvd_api::limits::CommandLimits;
+use kvd_api::nested::{LONG_LIST_MAX, VALUE_BYTES};
+use kvd_etcd::profile::{Profile, Retention};
+use raft_net::ClusterId;
+
+use super::directory::Directory;
+use super::given::{Given, duration};
+use super::member::Member;
+use super::url::{self, Url};
+use super::{ports, refusal};
+use crate::config::key::{KEYS, Key};
+use crate::config::{AsEtcd, Sources};
+use crate::exit::Failure;
+
+const KEY_BYTES: usize = CommandLimits::CEILING.key_bytes;
+
+/// An entry of the log must also hold the longest key, and its own headers.
+const REQUEST_BYTES_MAX: usize = raft_net::limits::CLIENT_FRAME_BYTES_MAX - KEY_BYTES - 4096;
+
+/// Only etcd's flags decide these settings, and those of `[etcd]`.
+const DECIDED: [&str; 5] = [
+    "cluster.members",
+    "node.name",
+    "node.listen",
+    "node.advertise",
+    "node.data",
+];
+
+/// etcd's flags go before `KVD_*` variables, and those before etcd's defaults.
+struct Layers(Sources);
+
+/// Creates the directory when the flags have passed their checks.
+pub(super) fn translate(given: &Given) -> Result<(Sources, AsEtcd), Failure> {
+    let mut layers = Layers::of_process()?;
+    let name = given.text("name").unwrap_or("default");
+    let dir = Directory::look(given, name)?;
+    let member = Member::of(given, name, &dir)?;
+    let profile = profile(given, name, &member)?;
+    add_times(given, &mut layers)?;
+    let (ports, tls) = (ports::all(given)?, ports::rules(given)?);
+    let mut listener = ports::listener(given, &ports, &dir)?;
+    listener.advertise = profile.client_urls.first().cloned();
+    dir.create()?;
+
+    layers.set(
+        "cluster.members",
+        format!("{}={}", member.node, member.address),
+    );
+    layers.set("node.name", member.node);
+    layers.set("node.listen", member.listen);
+    layers.set("node.data", dir.places.data.display());
+    if !layers.has_variable(key("node.socket")) {
+        layers.set_default(
+            "node.socket",
+            dir.socket().unwrap_or(Path::new("")).display(),
+        );
+    }
+    layers.set_default("cluster.id", ClusterId::NONE);
+    layers.set_default("cluster.name", "kvd");
+    layers.set_default("node.access", "any");
+    layers.set_default("tls.dir", dir.places.tls.display());
+    layers.set_default("http.listen", "");
+    layers.set_default("limits.key_bytes", KEY_BYTES);
+    layers.set_default("limits.value_bytes", profile.request_bytes.max(VALUE_BYTES));
+    Ok((
+        layers.0,
+        AsEtcd {
+            listener,
+            ports,
+            tls,
+            profile,
+        },
+    ))
+}
+
+fn profile(given: &Given, name: &str, member: &Member) -> Result<Profile, Failure> {
+    let client_urls = Url::all(given, "advertise-client-urls", Some(ports::DEFAULT_URL))?;
+    let notify_after = given.parse(
+        "watch-progress-notify-interval",
+        "a duration such as 5s",
+        duration,
+    )?;
+    let hosts = Some(given.list("host-whitelist")).filter(|it| !it.contains(&"*".to_owned()));
+    Ok(Profile {
+        name: name.to_owned(),
+        peer_urls: member.urls.clone(),
+        peer_address: member.address.clone(),
+        client_urls: url::texts(&client_urls),
+        txn_ops: limit(given, "max-txn-ops", LONG_LIST_MAX)?.unwrap_or(128),
+        request_bytes: limit(given, "max-request-bytes", REQUEST_BYTES_MAX)?.unwrap_or(VALUE_BYTES),
+        notify_after: notify_after
+            .filter(|it| !it.is_zero())
+            .unwrap_or(Duration::from_secs(600))
+            .max(Duration::from_millis(100)),
+        retention: retention(given)?,
+        names_users: given.is_on("client-cert-auth")?,
+        prolongs_tokens: jwt_lifetime(given)?.is_none(),
+        hosts: hosts.unwrap_or_default(),
+        has_gateway: !given.has("enable-grpc-gateway") || given.is_on("enable-grpc-gateway")?,
+        root_password: given.root_password.clone(),
+    })
+}
+
+fn limit(given: &Given, flag: &str, most: usize) -> Result<Option<usize>, Failure> {
+    let wanted = given.number(flag)?;
+    if wanted > Some(most as u64) {
+        tracing::warn!(
+            "{} is more than kvd allows; the limit is {most}",
+            given.origin(flag)
+        );
+    }
+    Ok(wanted.map(|it| it.min(most as u64) as usize))
+}
+
+fn retention(given: &Given) -> Result<Option<Retention>, Failure> {
+    let by_revisions =
+        given.one_of("auto-compaction-mode", &["periodic", "revision"])? == Some("revision");
+    // etcd keeps a number of revisions as nanoseconds, so it takes a duration in both modes.
+    let unit = if by_revisions { "ns" } else { "h" };
+    let kept = given.parse(
+        "auto-compaction-retention",
+        "a number or a duration",
+        |text| match text.parse::<u64>() {
+            Ok(number) => duration(&format!("{number}{unit}")),
+            Err(_) => duration(text),
+        },
+    )?;
+    Ok(kept
+        .filter(|it| !it.is_zero())
+        .map(|kept| match by_revisions {
+            true => Retention::Revisions(kept.as_nanos() as u64),
+            false => Retention::Period(kept),
+        }))
+}
+
+fn add_times(given: &Given, layers: &mut Layers) -> Result<(), Failure> {
+    let millis = |flag| given.number(flag).map(|it| it.map(Duration::from_millis));
+    let simple = given
+        .number("auth-token-ttl")?
+        .filter(|it| *it > 0)
+        .map(Duration::from_secs);
+    for (path, time, default) in [
+        ("raft.heartbeat", millis("heartbeat-interval")?, "100ms"),
+        ("raft.election_timeout", millis("election-timeout")?, "1s"),
+        (
+            "limits.token_lifetime",
+            jwt_lifetime(given)?.or(simple),
+            "5m",
+        ),
+    ] {
+        match time {
+            Some(time) => layers.set(path, format!("{}ms", time.as_millis())),
+            None => layers.set_default(path, default),
+        }
+    }
+    Ok(())
+}
+
+/// `None` for simple tokens.
+fn jwt_lifetime(given: &Given) -> Result<Option<Duration>, Failure> {
+    let parts = given.list("auth-token");
+    let option = |name| parts.iter().find_map(|it| it.strip_prefix(name));
+    match parts.first().map(String::as_str) {
+        None | Some("simple") => Ok(None),
+        Some("jwt") if option("priv-key=").is_some() => {
+            match duration(option("ttl=").unwrap_or("5m")) {
+                None => Err(given.wrong("auth-token", "has a ttl that is no duration")),
+                lifetime => Ok(lifetime),
+            }
+        }
+        Some(_) => Err(given.wrong(
+            "auth-token",
+            "must be simple, or jwt with priv-key; kvd takes no tokens of other issuers",
+        )),
+    }
+}
+
+impl Layers {
+    fn of_process() -> Result<Layers, Failure> {
+        let mut environment = Sources::variables();
+        environment.retain(|(name, value)| !value.is_empty() || name == "KVD_NODE_SOCKET");
+        let layers = Layers(Sources {
+            environment,
+            ..Sources::default()
+        });
+        let is_decided =
+            |key: &&Key| key.section == "etcd" || DECIDED.contains(&key.path().as_str());
+        match KEYS
+            .iter()
+            .filter(is_decided)
+            .find(|it| layers.has_variable(it))
+        {
+            Some(key) => Err(refusal(format!(
+                "{} is set, but etcd's flags decide that",
+                key.variable()
+            ))
+            .with_help("remove it, or make it empty")),
+            None => Ok(layers),
+        }
+    }
+
+    fn has_variable(&self, key: &Key) -> bool {
+        self.0
+            .environment
+            .iter()
+            .any(|(name, _)| *name == key.variable())
+    }
+
+    fn set(&mut self, path: &str, value: impl Display) {
+        self.0.flags.push((key(path), value.to_string()));
+    }
+
+    fn set_default(&mut self, path: &str, value: impl Display) {
+        if !self.has_variable(key(path)) {
+            self.set(path, value);
+        }
+    }
+}
+
+fn key(path: &str) -> &'static Key {
+    KEYS.iter()
+        .find(|it| it.path() == path)
+        .expect("the table of keys has it")
+}

@@ -1,0 +1,48 @@
+//! Lines that must not start a node.
+
+use kvd_tests::EtcdHome;
+
+/// A script, its exit code, and a part of its error.
+const LINES: &str = "
+    etcd --no-such-flag | 2 | --no-such-flag
+    etcd $PORTS --client-cert-auth false | 2 | is not a flag
+    etcd --name | 2 | needs a value
+    kvd run --listen-client-urls=x | 2 | `kvd etcd` takes those
+    ETCD_NAME=a etcd $PORTS -name b | 78 | ETCD_NAME and -name
+    ETCD_CLIENT_CERT_AUTH=yes etcd $PORTS | 78 | ETCD_CLIENT_CERT_AUTH must be true or false
+    etcd $PORTS --initial-cluster=default=http://a:1,b=http://b:1 | 78 | several members
+    etcd $PORTS --initial-cluster=b=http://b:1 | 78 | does not list this member
+    etcd $PORTS --initial-cluster-state=existing | 78 | has no data
+    etcd $PORTS --discovery-srv=example.org | 78 | no discovery
+    etcd $PORTS --proxy=on | 78 | no proxy
+    etcd $PORTS --listen-client-urls= | 78 | is empty
+    etcd $PORTS --listen-client-urls=unix://socket:0 | 78 | http://HOST:PORT
+    etcd $PORTS --listen-client-urls=http://db:2379 | 78 | needs an IP address
+    etcd $PORTS --listen-client-urls=https://$CLIENTS | 78 | needs --cert-file
+    etcd $PORTS --listen-client-urls=https://$CLIENTS --auto-tls --client-cert-auth | 78 | needs --trusted-ca-file
+    etcd $PORTS --tls-max-version=TLS1.2 --cipher-suites=TLS_RSA_WITH_RC4_128_SHA | 78 | no suite
+    etcd $PORTS --auth-token=jwt,pub-key=a,sign-method=RS256 | 78 | other issuers
+    etcd $PORTS --auto-compaction-retention=soon | 78 | a number or a duration
+    KVD_ETCD_CLIENT_CA=ca.pem etcd $PORTS | 78 | KVD_ETCD_CLIENT_CA
+    ETCD_ROOT_PASSWORD= etcd $PORTS | 78 | root has no password
+    touch p; ETCD_ROOT_PASSWORD_FILE=p ALLOW_NONE_AUTHENTICATION=yes etcd $PORTS --data-dir d | 78 | empty file
+    ALLOW_NONE_AUTHENTICATION=yes ETCD_CFG_CLIENT_CERT_AUTH=true etcd $PORTS --data-dir d | 78 | ETCD_CFG_
+    mkdir -p d/member/wal; etcd $PORTS --data-dir d | 78 | data of etcd
+    mkdir d; touch d/identity; etcd $PORTS --data-dir d | 78 | kvd run
+    echo 'name: [' >f; etcd --config-file f | 78 | line 2
+    echo 'client-transport-security: {allowed-cn: [a]}' >f; etcd --config-file f | 78 | allowed-cn";
+
+#[test]
+fn refused_line_names_its_cause_and_makes_no_data() {
+    for row in LINES.trim().lines() {
+        let [script, code, cause] = Vec::from_iter(row.split(" | ")).try_into().unwrap();
+        let home = EtcdHome::of_kvd();
+        let error = home.run(script).expect_code(code.parse().unwrap()).stderr;
+        assert!(error.contains(cause), "{script}: {error}");
+        assert_eq!(
+            home.run("find . -name data -o -name '*.etcd'").ok(),
+            "",
+            "{script}"
+        );
+    }
+}

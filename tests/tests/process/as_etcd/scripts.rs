@@ -1,0 +1,131 @@
+//! What the scripts around etcd rely on.
+
+use std::os::unix::net::UnixDatagram;
+
+use kvd_tests::{EtcdHome, PATIENCE, eventually, free_port, http_request, wait_for};
+use rustix::process::Signal;
+use serde_json::json;
+
+use super::post;
+
+#[test]
+fn version_and_log_are_where_scripts_look() {
+    let home = EtcdHome::of_kvd();
+    assert!(
+        home.run("etcd -version")
+            .ok()
+            .starts_with("etcd Version: 3.")
+    );
+    let node = home.spawn("ETCD_PORT=tcp://10.0.0.1:2379 ETCD_VERSION=v3.5 ETCD_SNAPSHOT_COUNT=9 kvd etcd $PORTS --log-outputs=log,stdout");
+    node.wait_for_line("the ready line", |it| it.contains(EtcdHome::READY));
+    assert!(
+        home.run("cat log")
+            .ok()
+            .contains("ETCD_SNAPSHOT_COUNT is ignored")
+    );
+    assert!(post(&home, "maintenance/hash", &json!({})).json()["hash"].as_u64() > Some(0));
+}
+
+#[test]
+fn member_has_its_given_names_and_keeps_its_data_under_others() {
+    let home = EtcdHome::of_kvd();
+    let line = |name| {
+        format!(
+            "etcd $PORTS -data-dir d -name {name} -initial-advertise-peer-urls http://db.invalid:2380 -advertise-client-urls http://0.0.0.0:1,http://db:2"
+        )
+    };
+    let member = || post(&home, "cluster/member/list", &json!({})).json()["members"][0].take();
+    let mut node = home.start(&line("DB.example_1"));
+    let mut expected = json!({
+        "ID": member()["ID"],
+        "name": "DB.example_1",
+        "peerURLs": ["http://db.invalid:2380"],
+        "clientURLs": ["http://0.0.0.0:1", "http://db:2"],
+    });
+    assert_eq!(member(), expected);
+    home.run("kvctl --data-dir d set color red; kvctl node reload --data-dir d")
+        .ok();
+    home.run(&line("twice")).expect_code(75);
+    node.send(Signal::TERM);
+    assert_eq!(node.end(), Some(0));
+
+    home.run("chmod 777 d d/data").ok();
+    let node = home.spawn(&(line("pod-2") + " --initial-cluster-state existing"));
+    node.wait_for_note("chmod 700");
+    node.wait_for_note(EtcdHome::READY);
+    expected["name"] = "pod-2".into();
+    assert_eq!(member(), expected);
+    assert_eq!(
+        home.run("ETCD_DATA_DIR=d kvctl get color").ok().trim(),
+        "red"
+    );
+}
+
+#[test]
+fn directory_that_can_have_no_socket_serves() {
+    let home = EtcdHome::of_kvd();
+    let _node = home.start(&format!(
+        "etcd $PORTS --data-dir {} --listen-peer-urls http://127.0.0.1:0",
+        "d".repeat(120)
+    ));
+    assert_eq!(post(&home, "kv/put", &json!({ "key": "YQ==" })).code, 200);
+}
+
+#[test]
+fn password_of_root_is_in_force_for_the_first_client() {
+    let home = EtcdHome::of_kvd();
+    home.run("echo secret >password").ok();
+    for variable in [
+        "ETCD_ROOT_PASSWORD_FILE=password",
+        "ETCD_ROOT_PASSWORD=other",
+    ] {
+        let _node = home.spawn(&format!("{variable} etcd $PORTS --data-dir d"));
+        let ask = || http_request(home.clients, "POST", "/v3/cluster/member/list", &[], b"").ok();
+        let first = wait_for("the first answer", PATIENCE, ask).text();
+        assert!(first.contains("user name is empty"), "{first}");
+        let login = json!({ "name": "root", "password": "secret" });
+        assert_eq!(post(&home, "auth/authenticate", &login).code, 200);
+    }
+}
+
+#[test]
+fn node_is_ready_only_with_a_quorum_and_ends_with_0_when_removed() {
+    let home = EtcdHome::of_kvd();
+    home.run("kvd secret secret").ok();
+    let line = "KVD_CLUSTER_SECRET_FILE=secret etcd $PORTS --data-dir d --initial-advertise-peer-urls http://$PEERS";
+    let second = format!(
+        "kvd run n2 --node-name n2 --cluster-secret-file secret --http-listen= --cluster-members default=$PEERS,n2=127.0.0.1:{}",
+        free_port()
+    );
+    let nodes = (home.start(line), home.spawn(&second));
+    eventually("two voters", || {
+        let members = post(&home, "cluster/member/list", &json!({})).text();
+        members.contains("n2") && !members.contains("isLearner")
+    });
+    drop(nodes);
+
+    let manager = UnixDatagram::bind(home.file("notify")).unwrap();
+    manager.set_read_timeout(Some(PATIENCE)).unwrap();
+    let mut messages = std::iter::repeat_with(|| {
+        let mut buffer = [0; 1024];
+        let length = manager.recv(&mut buffer).unwrap();
+        String::from_utf8_lossy(&buffer[..length]).into_owned()
+    });
+    let mut node = home.spawn(&format!("NOTIFY_SOCKET=$PWD/notify {line}"));
+    let is_ready = |message: String| message.contains("READY=1");
+    assert!(
+        !messages
+            .by_ref()
+            .take_while(|it| !it.contains("leader none"))
+            .any(is_ready)
+    );
+    let _second = home.spawn(&second);
+    assert!(messages.take(20).any(is_ready));
+    drop(manager);
+
+    let id = post(&home, "maintenance/status", &json!({})).json()["header"]["member_id"].take();
+    eventually("the removal", || {
+        post(&home, "cluster/member/remove", &json!({ "ID": id })).code == 200
+    });
+    assert_eq!(node.end(), Some(0));
+}
