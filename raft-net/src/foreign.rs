@@ -8,18 +8,19 @@ use std::time::SystemTime;
 use rustls::RootCertStore;
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
-use rustls_pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 
 use self::rules::PortRules;
-use self::verifier::{Verifier, is_trusted_itself};
+use self::verifier::Verifier;
 use crate::access::{Access, check_permissions};
 use crate::credentials::{
     CredentialError, Credentials, check_key, key_for, parse_authorities, parse_chain, provider,
-    read, roots_of, verify_at,
+    read, roots_of,
 };
 use crate::tls::without_resumption;
 
 pub(crate) mod client;
+mod issuers;
 pub(crate) mod revocation_lists;
 pub(crate) mod rules;
 pub(crate) mod verifier;
@@ -105,16 +106,13 @@ impl Foreign {
         &self.authorities
     }
 
-    /// Whether a client's chain is valid at this moment under one of these authorities.
+    /// The common name of a client at an exclusive port: the last one, as in Go.
+    #[doc(hidden)]
     #[must_use]
-    pub fn has_issued(&self, chain: &[CertificateDer<'static>]) -> bool {
-        let roots = self.roots.as_ref();
-        roots.is_some_and(|roots| match verify_at(roots, chain, UnixTime::now()) {
-            Ok(_) => true,
-            Err(fault) => chain
-                .first()
-                .is_some_and(|it| is_trusted_itself(Some(&fault), it, &self.authorities)),
-        })
+    pub fn name_of(&self, client: &CertificateDer<'_>) -> Option<String> {
+        let certificate = crate::chain::parsed(client).filter(|_| self.rules.is_some())?;
+        let last = certificate.subject().iter_common_name().last()?;
+        Some(last.as_str().unwrap_or_default().to_owned())
     }
 
     /// The certificate that is shown instead of the node's, if there is one.

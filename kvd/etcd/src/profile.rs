@@ -26,8 +26,8 @@ pub struct Profile {
     pub retention: Option<Retention>,
     /// Whether the common name of a certificate is a user.
     pub names_users: bool,
-    /// Whether each use of a token begins its lifetime again.
-    pub prolongs_tokens: bool,
+    /// Whether each use of a token begins its lifetime again, and a restart ends it.
+    pub has_simple_tokens: bool,
     /// The hosts that plain HTTP requests may name, other than those of gRPC; empty for all.
     pub hosts: Vec<String>,
     /// Whether the calls are served as JSON too.

@@ -19,6 +19,7 @@ use std::path::Path;
 use kvd_etcd::ETCD_VERSION;
 use tracing::Level;
 
+use self::directory::Directory;
 use self::given::Given;
 use super::args::LogFormat;
 use super::logging::Logging;
@@ -87,12 +88,14 @@ fn run(given: &Given, logging: &Logging, allocator: Allocator) -> Result<(), Fai
     handle_unreadable_pages()?;
     tracing::info!(version = env!("KVD_VERSION"), "kvd starts as etcd");
     given.log_notes();
-    let (sources, as_etcd) = settings::translate(given)?;
+    let dir = Directory::look(given)?;
+    let (sources, as_etcd) = settings::translate(given, &dir)?;
     let loaded = Config::load_as(&sources, Some(&as_etcd.into()))
         .map_err(|error| explain(&error, logging))?;
     for warning in &loaded.warnings {
         logging.say(Level::WARN, warning);
     }
+    dir.lock_etcd_out()?;
     if service::run(sources, loaded, Default::default(), logging, allocator)? == Ended::Removed {
         logging.say(
             Level::WARN,

@@ -175,7 +175,7 @@ impl Gate {
         } else if !is_foreign && self.endpoint.is_retired(chain) {
             "its authority was retired"
         } else if *is_foreign && !self.foreign.borrow().has_issued(chain) {
-            "its authority is not trusted"
+            "its authority is not trusted, or is no valid CA"
         } else if *is_foreign && !self.foreign.borrow().allows_host_of(&chain[0]) {
             "it has no name of --client-cert-allowed-hostname"
         } else if self.foreign.borrow().has_revoked(chain) {

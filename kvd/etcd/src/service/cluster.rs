@@ -168,6 +168,14 @@ async fn table(call: &Call) -> Result<Vec<MemberLine>, Status> {
 
 async fn members(call: &Call, is_local: bool) -> Result<Vec<Member>, Status> {
     let view = call.view(is_local).await?;
+    let own_url = call
+        .shared
+        .node
+        .profile()
+        .and_then(|it| it.peer_urls.first());
+    let scheme = own_url
+        .and_then(|it| it.split(':').next())
+        .unwrap_or("https");
     let member = |line: MemberLine| {
         let MemberAddress { name, id, address } = line.address;
         let url = view.store.etcd().and_then(|table| table.url(id));
@@ -179,7 +187,7 @@ async fn members(call: &Call, is_local: bool) -> Result<Vec<Member>, Status> {
             name: if has_started { name } else { String::new() },
             peer_urls: match call.user.is_stranger() {
                 true => Vec::new(),
-                false => vec![format!("https://{address}")],
+                false => vec![format!("{scheme}://{address}")],
             },
             client_urls: url.into_iter().map(str::to_owned).collect(),
             is_learner,

@@ -18,6 +18,10 @@ use crate::config::{EtcdCertificate, Places};
 use crate::exit::Failure;
 use crate::offline::draft::{belongs_to_etcd, etcd_near};
 
+/// etcd needs a directory here, so a file keeps it from starting with old data or none.
+const BAR: &str = "member/snap";
+const BAR_TEXT: &str = "kvd has its data in ../data. This file keeps etcd from starting here.\n";
+
 pub(super) struct Directory {
     pub(super) path: PathBuf,
     pub(super) places: Places,
@@ -27,20 +31,24 @@ pub(super) struct Directory {
 
 impl Directory {
     /// Changes nothing. Fails if the node might serve other data than the user expects.
-    pub(super) fn look(given: &Given, name: &str) -> Result<Directory, Failure> {
-        let default = format!("{name}.etcd");
+    pub(super) fn look(given: &Given) -> Result<Directory, Failure> {
+        let default = format!("{}.etcd", given.name());
         let path = PathBuf::from(given.text("data-dir").unwrap_or(&default));
         let places = Places::below(&path);
-        if let Some(member) = etcd_near(&places.data) {
-            return Err(belongs_to_etcd(&member));
-        }
         if node_dir::is_data_dir(&path) || places.config.exists() {
-            return Err(refusal("the directory belongs to a node of `kvd run`").in_file(path));
+            return Err(refusal("the directory belongs to a node of `kvd run`").in_file(path).with_help("to bring its keys along, start on an empty directory with KVD_CLUSTER_FROM_BACKUP=FILE"));
         }
         let owner = match node_dir::is_data_dir(&places.data) {
             true => Some(identity::look(&OsFs, &places.data)?.name),
             false => None,
         };
+        match (&owner, etcd_near(&places.data)) {
+            (None, Some(member)) => return Err(belongs_to_etcd(&member)),
+            (Some(_), member) if member.is_some() || !path.join(BAR).is_file() => {
+                return Err(member_was_changed(&path));
+            }
+            _ => {}
+        }
         // A variable decides between the two defaults, and it may have come or gone.
         let other = if path == Path::new(bitnami::DATA_DIR) {
             &default
@@ -67,6 +75,17 @@ impl Directory {
             tracing::warn!("other users have access to {data:?}; close it with chmod 700");
         }
         create_private(&self.path)
+    }
+
+    /// Must come before the node has data.
+    pub(super) fn lock_etcd_out(&self) -> Result<(), Failure> {
+        let file = self.path.join(BAR);
+        if file.is_file() {
+            return Ok(());
+        }
+        create_private(&self.path.join("member"))?;
+        durable_file::create(&file, BAR_TEXT.as_bytes(), 0o644)
+            .map_err(|error| Failure::storage(file, &error))
     }
 
     /// `None` if the path is too long for a socket, or the volume has none. etcd would start there.
@@ -108,6 +127,13 @@ impl Directory {
         }
         Ok(files)
     }
+}
+
+/// Runbooks remove `member` to begin anew, or replace it to restore.
+fn member_was_changed(dir: &Path) -> Failure {
+    refusal("kvd has data in `data`, but `member` was removed or replaced").in_file(dir).with_help(format!(
+        "to give that data up, move `data` away; to keep it, move `member` away, and run there: mkdir member; touch {BAR}"
+    ))
 }
 
 fn has_data(dir: &Path) -> bool {

@@ -13,7 +13,8 @@ use super::refusal;
 use crate::exit::{ExitCode, Failure};
 
 /// An empty value means the default. For these flags etcd admits nobody instead.
-const NEVER_EMPTY: [&str; 3] = [
+const NEVER_EMPTY: [&str; 4] = [
+    "host-whitelist",
     "listen-client-urls",
     "client-cert-allowed-hostname",
     "auth-token",
@@ -91,6 +92,11 @@ impl Given {
         self.values.insert(name, Value { text, origin });
     }
 
+    /// The name of this member.
+    pub(super) fn name(&self) -> &str {
+        self.text("name").unwrap_or("default")
+    }
+
     pub(super) fn has(&self, name: &str) -> bool {
         self.values.contains_key(name)
     }
@@ -99,7 +105,9 @@ impl Given {
         for flag in flags::all().filter(|it| it.treatment == Treatment::Refused) {
             let is_used = match flag.is_switch {
                 true => self.is_on(flag.name)?,
-                false => self.text(flag.name).is_some_and(|it| it != "off"),
+                false => self
+                    .text(flag.name)
+                    .is_some_and(|it| !matches!(it, "off" | "false")),
             };
             if is_used {
                 return Err(self

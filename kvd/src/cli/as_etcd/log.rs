@@ -18,7 +18,7 @@ pub(super) fn start(given: &Given) -> Result<Logging, Failure> {
         "debug", "info", "warn", "warning", "error", "panic", "fatal",
     ];
     let level = match given.one_of("log-level", &levels)? {
-        level if level == Some("debug") || given.is_on("debug")? => "info,kvd=debug",
+        level if level == Some("debug") || given.text("debug") == Some("true") => "info,kvd=debug",
         Some("info") | None => "info",
         Some("warn" | "warning") => "warn",
         Some(_) => "error",

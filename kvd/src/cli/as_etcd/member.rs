@@ -20,8 +20,8 @@ pub(super) struct Member {
 }
 
 impl Member {
-    pub(super) fn of(given: &Given, name: &str, dir: &Directory) -> Result<Member, Failure> {
-        check_cluster(given, name, dir)?;
+    pub(super) fn of(given: &Given, dir: &Directory) -> Result<Member, Failure> {
+        check_cluster(given, dir)?;
         let flag = "listen-peer-urls";
         let mut listen = used(&Url::all(given, flag, Some(DEFAULT_URL))?).listen(given, flag)?;
         if listen.port() == 0 {
@@ -43,7 +43,7 @@ impl Member {
             url.port
         };
         Ok(Member {
-            node: dir.owner.clone().unwrap_or_else(|| node_name(name)),
+            node: dir.owner.clone().unwrap_or_else(|| node_name(given.name())),
             listen,
             address: format!("{host}:{port}"),
             urls: url::texts(&urls),
@@ -57,8 +57,8 @@ fn used(urls: &[Url]) -> &Url {
     urls.iter().find(is_outer).unwrap_or(&urls[0])
 }
 
-fn check_cluster(given: &Given, name: &str, dir: &Directory) -> Result<(), Failure> {
-    let entries = given.list("initial-cluster");
+fn check_cluster(given: &Given, dir: &Directory) -> Result<(), Failure> {
+    let (name, entries) = (given.name(), given.list("initial-cluster"));
     let mut names = Vec::from_iter(entries.iter().filter_map(|it| it.split('=').next()));
     names.dedup();
     if names.len() > 1 {

@@ -36,15 +36,13 @@ const DECIDED: [&str; 5] = [
 struct Layers(Sources);
 
 /// Creates the directory when the flags have passed their checks.
-pub(super) fn translate(given: &Given) -> Result<(Sources, AsEtcd), Failure> {
+pub(super) fn translate(given: &Given, dir: &Directory) -> Result<(Sources, AsEtcd), Failure> {
     let mut layers = Layers::of_process()?;
-    let name = given.text("name").unwrap_or("default");
-    let dir = Directory::look(given, name)?;
-    let member = Member::of(given, name, &dir)?;
-    let profile = profile(given, name, &member)?;
+    let member = Member::of(given, dir)?;
+    let profile = profile(given, &member)?;
     add_times(given, &mut layers)?;
     let (ports, tls) = (ports::all(given)?, ports::rules(given)?);
-    let mut listener = ports::listener(given, &ports, &dir)?;
+    let mut listener = ports::listener(given, &ports, dir)?;
     listener.advertise = profile.client_urls.first().cloned();
     dir.create()?;
 
@@ -79,7 +77,7 @@ pub(super) fn translate(given: &Given) -> Result<(Sources, AsEtcd), Failure> {
     ))
 }
 
-fn profile(given: &Given, name: &str, member: &Member) -> Result<Profile, Failure> {
+fn profile(given: &Given, member: &Member) -> Result<Profile, Failure> {
     let client_urls = Url::all(given, "advertise-client-urls", Some(ports::DEFAULT_URL))?;
     let notify_after = given.parse(
         "watch-progress-notify-interval",
@@ -88,7 +86,7 @@ fn profile(given: &Given, name: &str, member: &Member) -> Result<Profile, Failur
     )?;
     let hosts = Some(given.list("host-whitelist")).filter(|it| !it.contains(&"*".to_owned()));
     Ok(Profile {
-        name: name.to_owned(),
+        name: given.name().to_owned(),
         peer_urls: member.urls.clone(),
         peer_address: member.address.clone(),
         client_urls: url::texts(&client_urls),
@@ -100,7 +98,7 @@ fn profile(given: &Given, name: &str, member: &Member) -> Result<Profile, Failur
             .max(Duration::from_millis(100)),
         retention: retention(given)?,
         names_users: given.is_on("client-cert-auth")?,
-        prolongs_tokens: jwt_lifetime(given)?.is_none(),
+        has_simple_tokens: jwt_lifetime(given)?.is_none(),
         hosts: hosts.unwrap_or_default(),
         has_gateway: !given.has("enable-grpc-gateway") || given.is_on("enable-grpc-gateway")?,
         root_password: given.root_password.clone(),

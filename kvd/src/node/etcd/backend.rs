@@ -170,7 +170,7 @@ impl kvd_etcd::Node for Backend {
     }
 
     fn bearer<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Result<Principal, LoginFailure>> {
-        match self.profile().is_none_or(|it| it.prolongs_tokens) {
+        match self.profile().is_none_or(|it| it.has_simple_tokens) {
             true => Box::pin(async { Ok(self.logins.prolonged_bearer(token).await?) }),
             false => Box::pin(async { Ok(self.logins.bearer(token).await?) }),
         }

@@ -100,13 +100,7 @@ impl EventLoop {
         let revocations = Revocations::start(&booted.fs, cluster, &mut booted.driver, gate.clone());
         links.connect(&endpoint, booted.peers);
         let store = booted.driver.store();
-        let logins = Logins::new(
-            connector.clone(),
-            gate.clone(),
-            cluster,
-            config.token_lifetime,
-            store,
-        );
+        let logins = Logins::new(connector.clone(), gate.clone(), cluster, config, store);
         let (etcd_slots, descriptors) = descriptors_for_etcd(config);
         let (connections, watchers) =
             divide_descriptors(descriptors, config.http_clients, config.http_watchers);

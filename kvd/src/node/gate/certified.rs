@@ -73,7 +73,8 @@ impl Gate {
         // The issuer decides: a foreign authority can write any identity into a certificate.
         let user = if is_foreign {
             self.check_foreign(chain, &facts)?;
-            foreign_user(&facts.common_name)?
+            let name = self.foreign.borrow().name_of(&chain[0]);
+            foreign_user(name.as_ref().unwrap_or(&facts.common_name))?
         } else {
             self.own_user(&chain[0])?
         };

@@ -14,6 +14,7 @@ const LINES: &str = "
     etcd $PORTS --initial-cluster=b=http://b:1 | 78 | does not list this member
     etcd $PORTS --initial-cluster-state=existing | 78 | has no data
     etcd $PORTS --discovery-srv=example.org | 78 | no discovery
+    etcd $PORTS --host-whitelist= | 78 | is empty
     etcd $PORTS --proxy=on | 78 | no proxy
     etcd $PORTS --listen-client-urls= | 78 | is empty
     etcd $PORTS --listen-client-urls=unix://socket:0 | 78 | http://HOST:PORT

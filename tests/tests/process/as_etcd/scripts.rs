@@ -4,7 +4,7 @@ use std::os::unix::net::UnixDatagram;
 
 use kvd_tests::{EtcdHome, PATIENCE, eventually, free_port, http_request, wait_for};
 use rustix::process::Signal;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::post;
 
@@ -86,6 +86,38 @@ fn password_of_root_is_in_force_for_the_first_client() {
         let login = json!({ "name": "root", "password": "secret" });
         assert_eq!(post(&home, "auth/authenticate", &login).code, 200);
     }
+}
+
+#[test]
+fn token_ends_with_a_restart_and_with_a_pause_of_auth() {
+    let (home, line) = (
+        EtcdHome::of_kvd(),
+        "ETCD_ROOT_PASSWORD=p etcd $PORTS --data-dir d",
+    );
+    let log_in = || {
+        post(
+            &home,
+            "auth/authenticate",
+            &json!({ "name": "root", "password": "p" }),
+        )
+        .json()
+    };
+    let ask = |login: &Value, path| {
+        let headers = [("Authorization", login["token"].as_str().unwrap())];
+        http_request(home.clients, "POST", path, &headers, b"")
+            .unwrap()
+            .code
+    };
+    let node = home.start(line);
+    let old = log_in();
+    drop(node);
+    let _node = home.start(line);
+    assert_eq!(ask(&old, "/v3/auth/user/list"), 401);
+    let new = log_in();
+    assert_eq!(
+        ["/v3/auth/disable", "/v3/auth/enable", "/v3/auth/user/list"].map(|it| ask(&new, it)),
+        [200, 200, 401]
+    );
 }
 
 #[test]

@@ -139,3 +139,24 @@ fn proxy_without_a_common_name_is_trusted_but_no_user() {
         );
     });
 }
+
+#[test]
+fn trusted_certificate_of_a_client_cannot_sign() {
+    if let Err(missing) = need_programs(&["openssl"]) {
+        return skip(&missing);
+    }
+    let home = kvd_tests::EtcdHome::of_kvd();
+    home.run(&SCRIPT.replace(
+        "-x509 -subj",
+        "-x509 -config /dev/null -addext basicConstraints=CA:false -subj",
+    ))
+    .ok();
+    let trusted = raft_net::Foreign::default()
+        .with_authorities(&home.file("own.pem"))
+        .unwrap();
+    let is_trusted = |file| {
+        let pem = std::fs::read_to_string(home.file(file)).unwrap();
+        trusted.has_issued(&[raft_net::pki::read_certificate(&pem).unwrap()])
+    };
+    assert_eq!(["own.pem", "unnamed.pem"].map(is_trusted), [true, false]);
+}

@@ -1,6 +1,7 @@
 //! With the same flags, kvd admits whom etcd admits, and nobody else.
 
 mod callers;
+mod issuers;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -131,6 +132,31 @@ fn own_certificate_lasts_and_bitnamis_directory_is_not_lost() {
             .stderr;
         assert!(error.contains("has no data, but"), "{error}");
     });
+}
+
+#[test]
+fn etcd_cannot_start_beside_our_data_and_a_removed_member_is_noticed() {
+    if let Err(missing) = need_etcd() {
+        return skip(&missing);
+    }
+    let (home, line) = (EtcdHome::of_kvd(), "etcd $PORTS --data-dir d");
+    drop(home.start(line));
+    assert_eq!(
+        home.spawn(&line.replace("etcd", &RealEtcd::programs()[0]))
+            .end(),
+        Some(1)
+    );
+    drop(home.start(line));
+    for change in ["rm -r d/member", "mkdir -p d/member/snap"] {
+        let error = home
+            .run(&format!("{change}; {line}"))
+            .expect_code(78)
+            .stderr;
+        assert!(error.contains("mkdir member; touch member/snap"), "{error}");
+    }
+    home.run("cd d; mv member other; mkdir member; touch member/snap")
+        .ok();
+    drop(home.start(line));
 }
 
 #[test]
