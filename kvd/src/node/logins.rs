@@ -11,7 +11,7 @@ mod uses;
 
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use kvd_api::auth::Principal;
@@ -75,11 +75,11 @@ pub(super) struct Logins(Arc<Inner>);
 struct Inner {
     connector: Connector,
     gate: Arc<Gate>,
-    cluster: u32,
+    /// What tokens are bound to: the id of the cluster. For etcd's simple tokens it is a random number,
+    /// so that they end with this process, and when auth is turned off.
+    realm: AtomicU32,
+    has_simple_tokens: bool,
     token_lifetime: Duration,
-    /// A token counts only if it expires after this time. So a start, or a pause of auth, ends all
-    /// earlier tokens, as in etcd. `None` if they outlast both.
-    expiry_floor_ms: Option<AtomicU64>,
     /// The rights that the node has applied.
     posted: watch::Sender<Arc<Rights>>,
     caught_up: Mutex<Option<CaughtUp>>,
@@ -107,48 +107,30 @@ impl Logins {
             .as_etcd
             .as_ref()
             .is_some_and(|it| it.profile.has_simple_tokens);
-        let logins = Logins(Arc::new(Inner {
+        Logins(Arc::new(Inner {
             connector,
             gate,
-            cluster,
+            realm: AtomicU32::new(if has_simple_tokens {
+                rand::random()
+            } else {
+                cluster
+            }),
+            has_simple_tokens,
             token_lifetime: config.token_lifetime,
-            expiry_floor_ms: has_simple_tokens.then(AtomicU64::default),
             posted: watch::Sender::new(store.shared_rights()),
             caught_up: Mutex::default(),
             hasher: Hasher::default(),
             known: Arc::new(KnownPasswords::new()),
             uses: Default::default(),
             failures: FailureLog::default(),
-        }));
-        logins.raise_expiry_floor();
-        logins
-    }
-
-    fn raise_expiry_floor(&self) {
-        if let Some(floor) = &self.0.expiry_floor_ms {
-            floor.store(self.next_expiry_ms(), Relaxed);
-        }
-    }
-
-    fn expiry_floor_ms(&self) -> u64 {
-        self.0
-            .expiry_floor_ms
-            .as_ref()
-            .map_or(0, |it| it.load(Relaxed))
-    }
-
-    /// It is above the floor even if the clock was set back.
-    fn next_expiry_ms(&self) -> u64 {
-        now_ms()
-            .saturating_add(self.token_lifetime_ms())
-            .max(self.expiry_floor_ms().saturating_add(1))
+        }))
     }
 
     /// The loop calls this before the answers of a turn leave.
     pub(super) fn post(&self, store: &Store) {
         if !std::ptr::eq(&**self.0.posted.borrow(), store.rights()) {
-            if !store.rights().table().is_enabled {
-                self.raise_expiry_floor();
+            if self.0.has_simple_tokens && !store.rights().table().is_enabled {
+                self.0.realm.store(rand::random(), Relaxed);
             }
             self.0.posted.send_replace(store.shared_rights());
         }
@@ -191,8 +173,8 @@ impl Logins {
             });
         };
         self.admitted(user, &hash)?;
-        let expires_ms = self.next_expiry_ms();
-        Ok(hash.token(&secret, (self.0.cluster, user), expires_ms)?)
+        let expires_ms = now_ms().saturating_add(self.token_lifetime_ms());
+        Ok(hash.token(&secret, (self.0.realm.load(Relaxed), user), expires_ms)?)
     }
 
     /// As [`log_in`](Logins::log_in), for clients that do not try again while the line is full.
@@ -293,10 +275,10 @@ impl Logins {
     }
 
     fn owner(&self, token: &Token, rights: &Rights, time_ms: u64) -> Result<Principal, LoginError> {
-        let (table, time_ms) = (rights.table(), time_ms.max(self.expiry_floor_ms()));
+        let table = rights.table();
         let user = table.users.get(token.user()).filter(|_| table.is_enabled);
         let hash = user.and_then(|user| user.password.as_ref());
-        match hash.filter(|hash| hash.accepts(token, self.0.cluster, time_ms)) {
+        match hash.filter(|hash| hash.accepts(token, self.0.realm.load(Relaxed), time_ms)) {
             Some(hash) => self.admitted(token.user(), hash),
             None => Err(no_owner(rights)),
         }

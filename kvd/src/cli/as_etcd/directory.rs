@@ -20,7 +20,8 @@ use crate::offline::draft::{belongs_to_etcd, etcd_near};
 
 /// etcd needs a directory here, so a file keeps it from starting with old data or none.
 const BAR: &str = "member/snap";
-const BAR_TEXT: &str = "kvd has its data in ../data. This file keeps etcd from starting here.\n";
+const BAR_TEXT: &str = "kvd has its data in ../data. This file keeps etcd from starting here.\n\
+    If you remove it, etcd starts without that data.\n";
 
 pub(super) struct Directory {
     pub(super) path: PathBuf,

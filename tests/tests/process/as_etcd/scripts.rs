@@ -108,7 +108,7 @@ fn token_ends_with_a_restart_and_with_a_pause_of_auth() {
             .unwrap()
             .code
     };
-    let node = home.start(line);
+    let node = home.start(&format!("{line} --auth-token-ttl 9000"));
     let old = log_in();
     drop(node);
     let _node = home.start(line);
