@@ -122,7 +122,7 @@ const TABLE: &[(Treatment, &str, &str)] = &[
          bootstrap-defrag-threshold-megabytes= compaction-batch-limit= \
          compaction-sleep-interval= memory-mlock experimental-stop-grpc-service-on-defrag \
          experimental-txn-mode-write-with-shared-buffer",
-        "kvd has no bbolt database.",
+        "The node has no bbolt database.",
     ),
     (Ignored, "unsafe-no-fsync", "Every write is synced."),
     (
@@ -130,13 +130,13 @@ const TABLE: &[(Treatment, &str, &str)] = &[
         "feature-gates= corrupt-check-time= compact-hash-check-time= \
          experimental-compact-hash-check-enabled experimental-initial-corrupt-check \
          experimental-enable-lease-checkpoint experimental-enable-lease-checkpoint-persist",
-        "kvd always checks its data, and leases always keep their time.",
+        "The node always checks its data, and leases always keep their time.",
     ),
     (
         Ignored,
         "pre-vote strict-reconfig-check initial-election-tick-advance max-learners= \
          downgrade-check-time=",
-        "kvd has its own checks for elections and changes of members.",
+        "The node has its own checks for elections and changes of members.",
     ),
     (
         Ignored,
@@ -161,14 +161,14 @@ const TABLE: &[(Treatment, &str, &str)] = &[
         Ignored,
         "logger= log-package-levels= enable-log-rotation log-rotation-config-json= \
          warning-apply-duration= warning-unary-request-duration=",
-        "kvd has one logger, which rotates no files.",
+        "The node has one logger, which rotates no files.",
     ),
     (
         Ignored,
         "enable-pprof enable-distributed-tracing distributed-tracing-address= \
          distributed-tracing-service-name= distributed-tracing-instance-id= \
          distributed-tracing-sampling-rate=",
-        "kvd makes no profiles and no traces.",
+        "The node makes no profiles and no traces.",
     ),
     (
         Ignored,
@@ -183,9 +183,9 @@ const TABLE: &[(Treatment, &str, &str)] = &[
     (
         Refused,
         "discovery= discovery-srv= discovery-token= discovery-endpoints=",
-        "kvd has no discovery; give --initial-cluster.",
+        "The node has no discovery; give --initial-cluster.",
     ),
-    (Refused, "proxy=", "kvd is no proxy."),
+    (Refused, "proxy=", "The node is no proxy."),
     (
         Refused,
         "force-new-cluster",

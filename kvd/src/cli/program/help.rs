@@ -37,7 +37,7 @@ const EXAMPLES: &[&str] = &[
     "kvd secret prod.secret",
     "kvd run n1",
     "kvd run --config /etc/kvd/kvd.toml",
-    "kvd etcd --data-dir /var/lib/etcd",
+    "kvd etcd --data-dir etcd-data",
     "kvd config check",
     "kvd config check n1/kvd.toml",
     "kvd config show",

@@ -113,7 +113,7 @@ fn files_for_etcd_start_the_second_image_and_keep_their_keys() {
         if let Err(missing) = need_long().and_then(|()| need_programs(&["go"])) {
             return skip(&missing);
         }
-        run_build(build_tool(&format!("{ROOT}/deploy/etcd-files")).arg(&files));
+        run_build(build_tool(format!("{ROOT}/deploy/etcd-files")).arg(&files));
     }
     on_docker(|| {
         let image = format!("{IMAGE}-etcd");
