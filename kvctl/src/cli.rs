@@ -85,7 +85,7 @@ pub(crate) struct Global {
     #[arg(long, global = true, env = "KVCTL_CONTEXT", value_name = "NAME")]
     pub(crate) context: Option<String>,
     /// Use the admin socket in this directory: that of a node, or the one given to `kvd etcd`.
-    // `timeline` and its kin have an option of the same name and type, which takes its place.
+    // `timeline` and `why` have an option of the same name and type, which takes its place.
     #[arg(long = "data-dir", global = true, value_name = "DIR")]
     pub(crate) dirs: Vec<PathBuf>,
     /// Output format; by default table on a terminal, and plain otherwise.

@@ -28,7 +28,7 @@ pub struct Profile {
     pub names_users: bool,
     /// Whether each use of a token begins its lifetime again, and a restart ends it.
     pub has_simple_tokens: bool,
-    /// The hosts that plain HTTP requests may name, other than those of gRPC; empty for all.
+    /// The allowed `Host` headers without TLS. An empty list allows all. gRPC is not checked.
     pub hosts: Vec<String>,
     /// Whether the calls are served as JSON too.
     pub has_gateway: bool,
@@ -39,9 +39,9 @@ pub struct Profile {
 /// The past revisions that are kept at least.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Retention {
-    /// Those of this time.
+    /// The revisions that are younger than this.
     Period(Duration),
-    /// This many.
+    /// This number of the newest revisions.
     Revisions(u64),
 }
 
@@ -72,7 +72,7 @@ impl Profile {
     }
 }
 
-/// It may do everything while auth is off, and nothing afterwards. The store decides that in the log.
+/// The anonymous administrator. The store gives it all rights only while auth is off.
 pub(crate) fn anybody() -> Principal {
     Principal::new(Role::Admin, ANONYMOUS_ADMIN)
 }

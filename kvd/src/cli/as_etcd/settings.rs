@@ -23,7 +23,7 @@ const KEY_BYTES: usize = CommandLimits::CEILING.key_bytes;
 /// An entry of the log must also hold the longest key, and its own headers.
 const REQUEST_BYTES_MAX: usize = raft_net::limits::CLIENT_FRAME_BYTES_MAX - KEY_BYTES - 4096;
 
-/// Only etcd's flags decide these settings, and those of `[etcd]`.
+/// A `KVD_*` variable is refused for these settings, and for every setting in `[etcd]`.
 const DECIDED: [&str; 5] = [
     "cluster.members",
     "node.name",

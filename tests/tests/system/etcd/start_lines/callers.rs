@@ -22,7 +22,7 @@ const SERVED: &str = "served";
 
 const HOSTS: [&str; 3] = ["127.0.0.1", "10.9.9.1", "[::1]"];
 
-/// All but the first two have a certificate. `app` and `root` are users, and `guest` is none.
+/// A caller shows the certificate file with its name, if one exists. Only `app` and `root` are users.
 const CALLERS: [&str; 8] = [
     "plain",
     "no certificate",
