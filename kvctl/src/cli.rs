@@ -435,6 +435,14 @@ pub(crate) enum BackupVerb {
         /// Succeed if the file is a backup already, and leave it as it is.
         #[arg(long, conflicts_with = "force")]
         if_not_exists: bool,
+        /// The format of the file.
+        #[arg(
+            long,
+            value_enum,
+            default_value = "kvd",
+            conflicts_with = "if_not_exists"
+        )]
+        format: BackupFormat,
         /// Take the backup from this node; with --consistency local, save the node's own state,
         /// which also works without a quorum.
         #[arg(long, value_name = "NAME")]
@@ -445,6 +453,15 @@ pub(crate) enum BackupVerb {
         /// The file.
         file: PathBuf,
     },
+}
+
+/// The formats of `backup save`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum BackupFormat {
+    /// The whole state.
+    Kvd,
+    /// For etcdutl: present values, leases, users and roles. They must fit into this machine's memory.
+    Etcd,
 }
 
 /// `health`

@@ -138,10 +138,16 @@ async fn dispatch(verb: Verb, global: &Global, memory: &Memory) -> Result<Answer
             ..
         }) if file.exists() => admin::backup::keep(file, &Printer::new(global)),
         Verb::Backup(BackupVerb::Save {
-            file, force, node, ..
+            file,
+            force,
+            node,
+            format,
+            ..
         }) => match file {
-            Some(file) => admin::backup::save(file, node.as_deref(), force, &session()?).await,
-            None => admin::backup::print(node.as_deref(), &session()?).await,
+            Some(file) => {
+                admin::backup::save(file, node.as_deref(), force, format, &session()?).await
+            }
+            None => admin::backup::print(node.as_deref(), format, &session()?).await,
         },
         Verb::Backup(BackupVerb::Inspect { file }) => admin::backup::inspect(file),
         Verb::Status(args) => state::status::run(args, &session()?).await,

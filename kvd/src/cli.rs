@@ -115,7 +115,7 @@ fn run(command: Command, logging: &Logging, allocator: Allocator) -> Result<Ende
         } => {
             let (sources, loaded) = load(&node, logging)?;
             let wait_for_data = wait_for_data.unwrap_or_default();
-            let ended = service::run(sources, loaded, wait_for_data, logging, allocator);
+            let ended = service::run(sources, loaded, wait_for_data, None, logging, allocator);
             return ended.map_err(node_files::name_owner);
         }
         Command::Etcd { .. } => {

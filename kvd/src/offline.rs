@@ -10,3 +10,5 @@ pub(crate) mod kept_rights;
 pub(crate) mod local;
 pub(crate) mod lost_quorum;
 pub(crate) mod restore;
+#[cfg(feature = "server")]
+pub(crate) mod takeover;

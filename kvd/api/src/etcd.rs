@@ -107,7 +107,7 @@ impl From<EtcdChange> for Command {
 }
 
 /// What to tell somebody who offers a [snapshot of etcd](is_snapshot).
-pub const SNAPSHOT_ADVICE: &str = "this is a snapshot of etcd: restore it into an etcd, and run kvctl import --from-etcd; see docs/guides/migrate-from-etcd.md";
+pub const SNAPSHOT_ADVICE: &str = "this is a snapshot of etcd: etcdutl snapshot status checks it, and kvd restore makes a cluster from it; see docs/guides/migrate-from-etcd.md";
 
 /// Whether a file that begins with these bytes is a database of etcd. It needs 20 of them.
 pub fn is_snapshot(start: &[u8]) -> bool {

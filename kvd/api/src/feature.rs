@@ -98,6 +98,8 @@ features! {
     BINDING = (8, 7, 7, 7);
     /// Long nested transactions, and the removal of a user whose certificates stay valid.
     AS_ETCD = (8, 7, 7, 7);
+    /// Passwords with a hash of bcrypt.
+    BCRYPT = (8, 7, 7, 7);
 }
 
 impl Feature {

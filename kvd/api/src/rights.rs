@@ -180,15 +180,33 @@ impl Level {
 /// What the cluster keeps of a password. The module `password` makes and checks it.
 #[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct PasswordHash {
+    /// The rounds of PBKDF2, or [`PasswordHash::BCRYPT`] and the cost.
     iterations: u32,
     salt: [u8; 16],
-    /// SHA-256 of the secret that PBKDF2 derives from the password.
+    /// SHA-256 of the secret that is derived from the password. Zeros while it is not known.
     verifier: [u8; 32],
-    /// Seals the tokens for this password.
+    /// Seals the tokens for this password. With bcrypt, it begins with the hash that etcd keeps.
     token_key: [u8; 32],
 }
 
 impl PasswordHash {
+    const BCRYPT: u32 = 1 << 31;
+
+    /// Whether etcd can check this password too.
+    pub fn is_bcrypt(&self) -> bool {
+        self.iterations & PasswordHash::BCRYPT != 0
+    }
+
+    /// Whether `stored` is this hash as it came from etcd, which cannot check tokens.
+    pub fn completes(&self, stored: &PasswordHash) -> bool {
+        stored.is_bcrypt()
+            && *stored
+                == PasswordHash {
+                    verifier: [0; 32],
+                    ..*self
+                }
+    }
+
     /// The credential of those who have logged in with this password.
     pub fn credential(&self) -> Credential {
         let start = self.salt.first_chunk().expect("the salt is longer");

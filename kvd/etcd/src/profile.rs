@@ -28,6 +28,8 @@ pub struct Profile {
     pub names_users: bool,
     /// Whether each use of a token begins its lifetime again, and a restart ends it.
     pub has_simple_tokens: bool,
+    /// The cost of bcrypt for new passwords.
+    pub bcrypt_cost: u32,
     /// The allowed `Host` headers without TLS. An empty list allows all. gRPC is not checked.
     pub hosts: Vec<String>,
     /// Whether the calls are served as JSON too.

@@ -15,6 +15,7 @@ mod url;
 
 use std::ffi::OsString;
 use std::path::Path;
+use std::sync::Arc;
 
 use kvd_etcd::ETCD_VERSION;
 use tracing::Level;
@@ -95,8 +96,16 @@ fn run(given: &Given, logging: &Logging, allocator: Allocator) -> Result<(), Fai
     for warning in &loaded.warnings {
         logging.say(Level::WARN, warning);
     }
-    dir.lock_etcd_out()?;
-    if service::run(sources, loaded, Default::default(), logging, allocator)? == Ended::Removed {
+    let takeover = dir.claim(&loaded.config)?.map(Arc::new);
+    if service::run(
+        sources,
+        loaded,
+        Default::default(),
+        takeover,
+        logging,
+        allocator,
+    )? == Ended::Removed
+    {
         logging.say(
             Level::WARN,
             "this node was removed from the cluster, and its data directory may be deleted",

@@ -5,7 +5,7 @@ mod ports;
 use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
 use kvd_api::wording::counted;
 use kvd_client::bootstrap::{self, Extras, NewCluster, NewNode};
@@ -42,7 +42,7 @@ pub(crate) fn run_with(
         true => None,
         false => Some(contexts::default_file().ok_or_else(|| usage(ContextError::NoPlace))?),
     };
-    let (header, old) = backup::read(&args.file)?;
+    let (origin, old) = backup::read(&args.file, u64::MAX)?;
     if closes_http {
         // The decision of founders counts only while the state has none.
         if old.rights().table().closes_http() == Some(false) {
@@ -53,7 +53,7 @@ pub(crate) fn run_with(
         }
         extras = extras.with_http_closed();
     }
-    let name = args.name.as_ref().unwrap_or(&header.cluster_name);
+    let name = args.name.as_ref().unwrap_or(&origin.cluster_name);
     let cluster = NewCluster::of(name, nodes, args.days)?;
     let cluster = cluster.with_extras(extras)?;
     let (keys, revision) = (old.key_count(), old.revision());
@@ -61,12 +61,11 @@ pub(crate) fn run_with(
     first.write(&cluster, &args.dir)?;
     let context = context_file.map(|file| add_context(&file, name, &args.dir, cluster.nodes()));
     let context = context.transpose()?;
-    let made = UNIX_EPOCH + Duration::from_millis(header.made_unix_ms);
     let mut text = format!(
         "Made cluster {name} ({}) in {} from the state of {}\n",
         cluster.cluster(),
         args.dir.display(),
-        humantime::format_rfc3339_seconds(made),
+        humantime::format_rfc3339_seconds(origin.made),
     );
     let bundles: Vec<String> = cluster.nodes().iter().map(bundle_name).collect();
     let first_revision = first.store().revision();

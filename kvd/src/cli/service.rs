@@ -7,7 +7,7 @@ mod orphans;
 use std::fs::DirEntry;
 use std::io;
 use std::path::Path;
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -17,6 +17,7 @@ use crate::exit::{ExitCode, Failure};
 use crate::kv::auth::{Principal, Role};
 use crate::node::{Asker, Node, WaitingPort};
 use crate::offline::draft::STAGING;
+use crate::offline::takeover::Takeover;
 use kvd_api::protocol::{Request, Response};
 use kvd_api::status::NodeRole;
 use kvd_core::peers::newcomer::{DRAFT_PATIENCE, Draft};
@@ -70,6 +71,7 @@ pub(crate) fn run(
     sources: Sources,
     loaded: Loaded,
     wait_for_data: Duration,
+    takeover: Option<Arc<Takeover>>,
     logging: &Logging,
     allocator: crate::node::Allocator,
 ) -> Result<Ended, Failure> {
@@ -91,7 +93,7 @@ pub(crate) fn run(
     let ended = if !runtime.block_on(wait_for_mount(&config, wait_for_data, &mut signals)) {
         Ok(Ended::Stopped)
     } else if config.self_start.is_some() {
-        run.without_bundle(&sources, &config, &mut signals)
+        run.without_bundle(&sources, &config, takeover.as_ref(), &mut signals)
     } else if runtime.block_on(has_valid_certificate(
         || Credentials::load_with(&config.tls.dir, config.access),
         &mut signals,
@@ -119,12 +121,13 @@ impl Run<'_> {
         self,
         sources: &Sources,
         config: &Config,
+        takeover: Option<&Arc<Takeover>>,
         signals: &mut Signals,
     ) -> Result<Ended, Failure> {
         let mut patience = DRAFT_PATIENCE;
         while let Some((cluster, port)) = self
             .runtime
-            .block_on(newcomer::find_place(config, signals))?
+            .block_on(newcomer::find_place(config, takeover, signals))?
         {
             let mut sources = sources.clone();
             if config.cluster.id == ClusterId::NONE {
@@ -422,7 +425,7 @@ async fn send_status(node: &Asker) {
 
 /// Asks the service manager for more time as long as the start of the node makes progress. Ends
 /// when the sender is dropped.
-fn report_progress(work: &'static str) -> mpsc::Sender<()> {
+pub(super) fn report_progress(work: &'static str) -> mpsc::Sender<()> {
     let (running, ended) = mpsc::channel::<()>();
     thread::spawn(move || {
         let begun = Instant::now();

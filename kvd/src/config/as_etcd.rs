@@ -15,6 +15,8 @@ pub(crate) struct AsEtcd {
     pub(crate) ports: Vec<EtcdPort>,
     pub(crate) tls: PortRules,
     pub(crate) profile: Profile,
+    /// Whether the node starts from the data of an etcd in its directory.
+    pub(crate) takes_over: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -14,11 +14,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use kvd_api::auth::Principal;
+use kvd_api::auth::{Principal, Role};
 use kvd_api::cause::Limit;
-use kvd_api::protocol::Refusal;
-use kvd_api::rights::PasswordHash;
+use kvd_api::command::{Command, command_crc};
+use kvd_api::envelope::SessionRef;
+use kvd_api::protocol::{Refusal, Request, Response};
 use kvd_api::rights::password::{PASSWORD_BYTES_MAX, PasswordError, Secret, Token};
+use kvd_api::rights::{PasswordHash, RightsChange};
 use kvd_store::rights::Rights;
 use kvd_store::store::Store;
 use kvd_store::view::Freshness;
@@ -79,6 +81,8 @@ struct Inner {
     /// so that they end with this process, and when auth is turned off.
     realm: AtomicU32,
     has_simple_tokens: bool,
+    /// `None`: new passwords get PBKDF2.
+    bcrypt_cost: Option<u32>,
     token_lifetime: Duration,
     /// The rights that the node has applied.
     posted: watch::Sender<Arc<Rights>>,
@@ -116,6 +120,7 @@ impl Logins {
                 cluster
             }),
             has_simple_tokens,
+            bcrypt_cost: config.as_etcd.as_ref().map(|it| it.profile.bcrypt_cost),
             token_lifetime: config.token_lifetime,
             posted: watch::Sender::new(store.shared_rights()),
             caught_up: Mutex::default(),
@@ -162,7 +167,14 @@ impl Logins {
         let own = entry.and_then(|entry| entry.password.clone());
         let has_no_password = entry.is_some() && own.is_none();
         // A blank hash takes as long as a real one, so the time does not tell who exists.
-        let hash = own.unwrap_or_default();
+        let blank = || {
+            rights
+                .table()
+                .users
+                .values()
+                .find_map(|it| Some(it.password.as_ref()?.to_blank()))
+        };
+        let hash = own.or_else(blank).unwrap_or_default();
         let Some(secret) = self.check(from, user, &hash, password).await? else {
             // An unknown name may be a password that was typed into the wrong field.
             self.0.failures.note(entry.map(|_| user), from);
@@ -173,6 +185,9 @@ impl Logins {
             });
         };
         self.admitted(user, &hash)?;
+        if let Some(complete) = hash.completed(&secret) {
+            self.complete(user.to_owned(), complete).await?;
+        }
         let expires_ms = now_ms().saturating_add(self.token_lifetime_ms());
         Ok(hash.token(&secret, (self.0.realm.load(Relaxed), user), expires_ms)?)
     }
@@ -253,8 +268,33 @@ impl Logins {
     pub(super) async fn hash(&self, password: &[u8]) -> Result<PasswordHash, LoginError> {
         check_length(password)?;
         let password = password.to_vec();
-        let work = move || (PasswordHash::new(&password), Outcome::Right);
+        let cost = self.0.bcrypt_cost;
+        let work = move || match cost {
+            Some(cost) => (PasswordHash::with_bcrypt(&password, cost), Outcome::Right),
+            None => (PasswordHash::new(&password), Outcome::Right),
+        };
         Ok(self.0.hasher.run(Source::administrator(), work).await??)
+    }
+
+    /// Lets all nodes check the tokens for a password that came from etcd.
+    async fn complete(&self, user: String, password: PasswordHash) -> Result<(), LoginError> {
+        let command = Command::from(RightsChange::CompletePassword { user, password }).encode();
+        let write = Request::Write {
+            session: SessionRef::None,
+            sequence: 0,
+            done_below: 0,
+            crc: command_crc(&command),
+            command,
+            timeout_ms: CATCH_UP_MS,
+        };
+        let mut connection = self
+            .0
+            .connector
+            .open(Principal::new(Role::Admin, "etcd listener"));
+        match connection.ask_or_refuse(write).await {
+            Response::Refused(refusal) => Err(LoginError::Refused(refusal)),
+            _ => Ok(()),
+        }
     }
 
     async fn check(

@@ -7,7 +7,7 @@
 use std::fs::{File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, UNIX_EPOCH};
+use std::sync::Arc;
 
 use kvd_api::protocol::MemberAddress;
 use kvd_api::rights::Denials;
@@ -26,7 +26,8 @@ use raft_net::ClusterId;
 
 use super::held_dir::HeldDir;
 use super::local::in_file;
-use super::restore::{self, FirstState, Longest, backup};
+use super::restore::{self, FirstState, backup};
+use super::takeover::Takeover;
 use super::{join, lost_quorum};
 use crate::config::Config;
 use crate::exit::{ExitCode, Failure};
@@ -52,6 +53,13 @@ pub(crate) enum Interrupted {
     Failed(Failure),
 }
 
+/// The data with which a cluster is founded.
+#[derive(Clone)]
+pub(crate) enum Seed {
+    Backup(PathBuf),
+    Etcd(Arc<Takeover>),
+}
+
 /// What a draft is made of.
 struct Recipe {
     binding: Binding,
@@ -66,7 +74,7 @@ impl EmptyDir {
     pub(crate) fn open(config: &Config) -> Result<Option<EmptyDir>, Failure> {
         let data = &config.node.data;
         lost_quorum::complete_at_start(data)?;
-        let content = content_of(data)?;
+        let content = content_of(config)?;
         match content {
             Content::Data => return Ok(None),
             Content::Empty => join::files::make_private_dir(data, config.access)?,
@@ -108,11 +116,9 @@ impl EmptyDir {
         &mut self,
         id: u64,
         plan: Plan,
-        from_backup: Option<&Path>,
+        seed: Option<&Seed>,
     ) -> Result<(), Interrupted> {
-        let state = from_backup
-            .map(|file| self.first_state(file, &plan))
-            .transpose()?;
+        let state = seed.map(|it| self.first_state(it, &plan)).transpose()?;
         let mut recipe = Recipe::new(plan.cluster, id, plan.members);
         recipe.state = state;
         self.replace_draft(recipe)
@@ -138,7 +144,7 @@ impl EmptyDir {
     fn look(&self) -> Result<Content, Interrupted> {
         let data = &self.config.node.data;
         let is_here = || self.held.is_at(data).map_err(in_file(data));
-        let (was_here, content) = (is_here()?, content_of(data));
+        let (was_here, content) = (is_here()?, content_of(&self.config));
         if !(was_here && is_here()?) {
             return Err(Interrupted::Changed);
         }
@@ -190,26 +196,24 @@ impl EmptyDir {
         Ok(written?)
     }
 
-    fn first_state(&self, file: &Path, plan: &Plan) -> Result<FirstState, Failure> {
-        let refuse = |what: &str| Failure::new(ExitCode::Configuration, what).in_file(file);
-        let (header, store) = backup::read(file)?;
-        if plan.backup != Some(backup::describe(&header)) {
-            return Err(
-                refuse("the backup was replaced during the founding").with_help("start again")
-            );
+    fn first_state(&self, seed: &Seed, plan: &Plan) -> Result<FirstState, Failure> {
+        let file = match seed {
+            Seed::Etcd(takeover) => {
+                return Ok(FirstState(
+                    takeover.store()?.into_continued_state(plan.unix_us),
+                ));
+            }
+            Seed::Backup(file) => file,
+        };
+        let (origin, store) = backup::read(file, backup::room(&self.config).data)?;
+        if plan.backup != Some(origin.description) {
+            let what = "the backup was replaced during the founding";
+            return Err(Failure::new(ExitCode::Configuration, what)
+                .in_file(file)
+                .with_help("start again"));
         }
-        let limits = &self.config.limits;
-        if let Some((key, bytes)) = Longest::of(&store)
-            .beyond(limits.key_bytes, limits.value_bytes)
-            .first()
-        {
-            let help = format!("set limits.{key} to {bytes} on all nodes");
-            return Err(refuse("the backup exceeds a limit of this node").with_help(help));
-        }
-        Ok(FirstState::of(
-            store,
-            UNIX_EPOCH + Duration::from_micros(plan.unix_us),
-        ))
+        backup::check_limits(&store, &self.config, file)?;
+        Ok(FirstState(store.into_first_state(plan.unix_us)))
     }
 }
 
@@ -263,18 +267,21 @@ fn install(
     config: &Config,
 ) -> Result<(), SnapshotDirError> {
     let index = state.store().applied_index();
-    let mut snapshot = restore::receive(&OsFs, config, cluster, members, index)?;
+    let mut snapshot = restore::receive(&OsFs, config, cluster, members, index)?.without_state();
     for block in state.blocks(cluster, members) {
         snapshot.write(&block)?;
     }
-    // The check at the end loads the state once more.
-    drop(state);
-    snapshot.finish().map(drop)
+    snapshot.store().map(drop)
 }
 
 /// What a data directory holds. Fails if it has no data, but etcd has some there.
-fn content_of(data: &Path) -> Result<Content, Failure> {
-    match (Content::of(&OsFs, data)?, etcd_near(data)) {
+fn content_of(config: &Config) -> Result<Content, Failure> {
+    let data = &config.node.data;
+    let takes_over = config.as_etcd.as_ref().is_some_and(|it| it.takes_over);
+    match (
+        Content::of(&OsFs, data)?,
+        etcd_near(data).filter(|_| !takes_over),
+    ) {
         (Content::Empty | Content::Draft(_), Some(member)) => Err(belongs_to_etcd(&member)),
         (content, _) => Ok(content),
     }
@@ -285,14 +292,17 @@ fn content_of(data: &Path) -> Result<Content, Failure> {
 pub(crate) fn etcd_near(data: &Path) -> Option<PathBuf> {
     let below = |dir: &Path| ["member", "default.etcd/member"].map(|name| dir.join(name));
     let mut members = data.ancestors().take(2).flat_map(below);
-    members.find(|member| member.join("wal").is_dir() || member.join("snap").is_dir())
+    members.find(|member| {
+        !member.join("snap").is_file() && member.join("wal").is_dir()
+            || member.join("snap").is_dir()
+    })
 }
 
 pub(crate) fn belongs_to_etcd(member: &Path) -> Failure {
-    let what = "the directory has data of etcd, which kvd does not read";
+    let what = "the directory has data of etcd, which this node does not take over";
     Failure::new(ExitCode::Configuration, what)
         .in_file(member)
         .with_help(
-            "give kvd an empty directory, and import the keys (docs/guides/migrate-from-etcd.md)",
+            "run `kvd etcd --data-dir` with the directory above `member`, or use an empty directory (docs/guides/migrate-from-etcd.md)",
         )
 }

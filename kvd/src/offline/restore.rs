@@ -74,7 +74,7 @@ pub(crate) const PIECE_BYTES: usize = 256 << 10;
 /// # }
 /// ```
 #[derive(Clone, Debug)]
-pub struct FirstState(Store);
+pub struct FirstState(pub(super) Store);
 
 impl FirstState {
     /// Keeps the keys, versions, rights and state machines of an old cluster, but neither its sessions nor

@@ -30,6 +30,15 @@ impl Store {
         self
     }
 
+    /// Gives a rebuilt state its first log index, and keeps its revision. The ids of leases are log
+    /// indexes, and must differ from all that an earlier cluster has given.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn into_continued_state(mut self, now_us: u64) -> Store {
+        self.applied = self.number_above_all(now_us);
+        self
+    }
+
     /// Begins the history anew after the present revision. Revisions between the old numbers and the
     /// new ones never existed, so nobody may read them or wait for them.
     pub(super) fn forget_history(&mut self) {

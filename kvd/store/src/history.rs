@@ -45,7 +45,7 @@ pub use changed::ChangedKeys;
 pub use changes::NotKept;
 pub use index::WatchIndex;
 pub use past::PastPage;
-pub use visits::{Event, Item, Visits};
+pub use visits::{ByRevision, Event, Item, Visits};
 
 /// What a changed key counts beside its name and the past value. Snapshots and hashes depend on
 /// this number. The memory that it takes is less.

@@ -24,6 +24,7 @@ pub struct Rights {
     /// The hash and the size of the encoded table.
     digest: (u64, u64),
     denials: Denials,
+    pub(crate) has_bcrypt: bool,
     /// One for each user. It is computed at the user's first request. The map is only searched, so its
     /// order cannot make replicas differ.
     allowed: HashMap<String, OnceLock<Allowed>>,
@@ -50,6 +51,11 @@ impl Rights {
         Rights {
             digest: (content_hash(&encoded), encoded.len() as u64),
             denials: Denials::of(table.denial_entries()),
+            has_bcrypt: table
+                .users
+                .values()
+                .flat_map(|it| &it.password)
+                .any(|it| it.is_bcrypt()),
             allowed: users.collect(),
             changed_at,
             table,

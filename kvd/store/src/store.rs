@@ -39,6 +39,8 @@ mod follow;
 mod leases;
 pub(crate) mod memory;
 mod put;
+#[doc(hidden)]
+pub mod rebuild;
 mod refusals;
 mod relief;
 mod size;
@@ -643,6 +645,11 @@ impl Store {
         self.query_machine(asked).map_err(Refusal::from)
     }
 
+    /// The state machines that have a state.
+    pub fn machine_names(&self) -> impl Iterator<Item = &str> {
+        self.machines.iter().map(|(name, _)| name.as_str())
+    }
+
     /// The number of keys of a state machine.
     pub fn machine_key_count(&self, machine: &str) -> usize {
         self.machines
@@ -706,6 +713,7 @@ impl Store {
     pub fn feature(&self) -> Feature {
         let parts = [
             (Feature::VERSION_8, self.has_begun_version_8()),
+            (Feature::BCRYPT, self.rights.has_bcrypt),
             (Feature::GUARD, self.is_guarded()),
             (Feature::NOTES, self.notes.is_some()),
             (Feature::AUTHORS, self.clock_offset_ms.is_some()),

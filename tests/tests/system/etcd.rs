@@ -15,4 +15,5 @@ mod script;
 mod setups;
 mod start_lines;
 mod suites;
+mod takeover;
 pub(crate) mod tools;

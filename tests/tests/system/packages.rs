@@ -69,7 +69,7 @@ fn libraries() -> impl Iterator<Item = &'static str> {
     LIBRARIES
         .map(|(name, _)| name)
         .into_iter()
-        .chain(["kvd-account", "kvd-core"])
+        .chain(["kvd-account", "kvd-core", "kvd-etcd-files"])
 }
 
 fn unpack(name: &str, builds: &Path, dir: &Path) {

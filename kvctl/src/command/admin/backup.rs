@@ -1,7 +1,6 @@
 //! `kvctl backup`: saves and verifies backups of the whole cluster.
 
-use std::io::Write as _;
-use std::io::{self, IsTerminal as _};
+use std::io::{self, BufWriter, IsTerminal as _, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -9,9 +8,11 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use kvd_api::protocol::Refusal;
 use kvd_api::wording::counted;
 use kvd_client::backup::{self, BackupError, BackupSummary, Progress, SaveError};
-use kvd_client::client::ClientError;
+use kvd_client::client::{Client, ClientError};
+use kvd_etcd_files::Export;
 use serde_json::Value;
 
+use crate::cli::BackupFormat;
 use crate::command::Answer;
 use crate::connect::Session;
 use crate::document::Document as _;
@@ -27,6 +28,7 @@ pub(crate) async fn save(
     file: PathBuf,
     node: Option<&str>,
     force: bool,
+    format: BackupFormat,
     session: &Session,
 ) -> Result<Answer, Fault> {
     let mut signals = Signals::listen()?;
@@ -40,7 +42,14 @@ pub(crate) async fn save(
         bar.set_position(progress.keys);
         bar.set_message(format!("{}", indicatif::BinaryBytes(progress.bytes)));
     };
-    let saving = backup::save(&client, session.consistency, &file, force, tell);
+    let saving = async {
+        if format == BackupFormat::Kvd {
+            return backup::save(&client, session.consistency, &file, force, tell).await;
+        }
+        let mut draft = backup::Draft::begin(&file, force)?;
+        let summary = write_for_etcd(&client, session, &file, &mut draft, tell).await?;
+        draft.finish().map(|()| summary)
+    };
     // Dropping the future removes the partial file.
     let saved = signals.interrupt(saving).await;
     bar.finish_and_clear();
@@ -52,7 +61,11 @@ pub(crate) async fn save(
 }
 
 /// Writes a backup to standard output, and checks it on the way.
-pub(crate) async fn print(node: Option<&str>, session: &Session) -> Result<Answer, Fault> {
+pub(crate) async fn print(
+    node: Option<&str>,
+    format: BackupFormat,
+    session: &Session,
+) -> Result<Answer, Fault> {
     let mut out = io::stdout();
     if out.is_terminal() {
         return Err(Fault::usage("a backup is not written to a terminal").with_help("redirect it to a file; kubectl exec must run without -t, and docker compose exec with -T"));
@@ -66,6 +79,11 @@ pub(crate) async fn print(node: Option<&str>, session: &Session) -> Result<Answe
         error,
     };
     let client = session.reader(node).await?;
+    if format == BackupFormat::Etcd {
+        write_for_etcd(&client, session, Path::new("standard output"), out, drop).await?;
+        client.close().await;
+        return Ok(Answer::printed());
+    }
     let mut pieces = client
         .backup(session.consistency)
         .await
@@ -79,6 +97,32 @@ pub(crate) async fn print(node: Option<&str>, session: &Session) -> Result<Answe
     scan.finish().map_err(damaged)?;
     client.close().await;
     Ok(Answer::printed())
+}
+
+/// Converts the state here, so that the nodes may have any release.
+async fn write_for_etcd(
+    client: &Client,
+    session: &Session,
+    file: &Path,
+    out: impl Write,
+    tell: impl FnMut(Progress),
+) -> Result<BackupSummary, SaveError> {
+    let (mut summary, store) = backup::load(client, session.consistency, file, tell).await?;
+    let export = Export::new(&store);
+    let written = export.write(&mut BufWriter::with_capacity(1 << 20, out));
+    written.map_err(|source| SaveError::Io {
+        file: file.to_owned(),
+        source,
+    })?;
+    for part in export.left_out() {
+        session
+            .printer
+            .note(format_args!("the snapshot lacks {part}"));
+    }
+    summary.bytes = export.bytes();
+    summary.snapshot.machines.clear();
+    summary.snapshot.sessions = 0;
+    Ok(summary)
 }
 
 /// Verifies the backup that an earlier run has saved.

@@ -12,7 +12,7 @@ use kvd_client::backup;
 
 use super::access;
 use super::prepare::UNCHANGED;
-use crate::cli::Global;
+use crate::cli::{BackupFormat, Global};
 use crate::command::{admin, shown};
 use crate::exit::ExitCode;
 use crate::fault::Fault;
@@ -34,7 +34,7 @@ pub(super) async fn save(dir: &Path, keep: usize, global: &Global) -> Result<(),
     let name = format!("{own}{}{ENDING}", time.replace(['-', ':'], ""));
 
     remove_abandoned(dir, &own).map_err(failed)?;
-    admin::backup::save(dir.join(&name), None, false, &session).await?;
+    admin::backup::save(dir.join(&name), None, false, BackupFormat::Kvd, &session).await?;
     let linked = link_latest(dir, &name);
     remove_oldest(dir, &own, &name, keep)
         .and(linked)

@@ -144,6 +144,9 @@ impl Command {
             {
                 keyless(Feature::AS_ETCD, ManageRights).using_reserve()
             }
+            Command::Rights(changes) if changes.iter().any(RightsChange::needs_bcrypt) => {
+                keyless(Feature::BCRYPT, ManageRights).using_reserve()
+            }
             Command::Rights(changes) if changes.iter().any(RightsChange::needs_guard) => {
                 keyless(Feature::GUARD, ManageRights).using_reserve()
             }

@@ -183,9 +183,26 @@ pub enum RightsChange {
         /// The name of the user.
         user: String,
     },
+    /// Replaces a hash by one that [completes](PasswordHash::completes) it, or does nothing. Since
+    /// command version 8.
+    CompletePassword {
+        /// The name of the user.
+        user: String,
+        /// The complete hash.
+        password: PasswordHash,
+    },
 }
 
 impl RightsChange {
+    pub(crate) fn needs_bcrypt(&self) -> bool {
+        if let RightsChange::AddUser { password, .. } | RightsChange::SetPassword { password, .. } =
+            self
+        {
+            return password.as_ref().is_some_and(PasswordHash::is_bcrypt);
+        }
+        matches!(self, RightsChange::CompletePassword { .. })
+    }
+
     /// Whether the change needs the table's [`Guard`](super::Guard), which older members lack.
     pub fn needs_guard(&self) -> bool {
         matches!(
@@ -221,6 +238,9 @@ impl fmt::Display for RightsChange {
                 Some(_) => write!(f, "set the password of user {user:?}"),
                 None => write!(f, "remove the password of user {user:?}"),
             },
+            Change::CompletePassword { user, .. } => {
+                write!(f, "complete the hash of user {user:?}")
+            }
             Change::GrantRole { user, role } => write!(f, "give user {user:?} the role {role:?}"),
             Change::RevokeRole { user, role } => {
                 write!(f, "take the role {role:?} from user {user:?}")

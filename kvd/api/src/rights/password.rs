@@ -1,10 +1,12 @@
 //! Hashes and checks passwords, and makes the tokens that stand for them.
 //!
-//! PBKDF2 derives a secret from the password. The table keeps only a hash of that secret, and a key.
-//! A token is the secret and an expiry, sealed with that key. So every node can check a token, but
-//! a backup or a disk is not enough to make one.
+//! PBKDF2 or bcrypt derives a secret from the password. The table keeps only a hash of that secret,
+//! and a key. A token is the secret and an expiry, sealed with that key. So every node can check a
+//! token, but a backup or a disk is not enough to make one.
 //!
 //! Hashing and checking a password take about a tenth of a second. Never call them in an event loop.
+
+mod for_etcd;
 
 use std::fmt::Write as _;
 use std::num::NonZeroU32;
@@ -14,6 +16,7 @@ use ring::digest::{SHA256, digest};
 use ring::pbkdf2::{self, PBKDF2_HMAC_SHA256};
 use ring::rand::{SecureRandom as _, SystemRandom};
 
+pub use self::for_etcd::BCRYPT_COSTS;
 use super::{NAME_BYTES_MAX, PasswordHash};
 
 /// The longest password, in bytes.
@@ -70,9 +73,21 @@ impl PasswordHash {
     /// Checks a password. A blank hash matches none but takes the same time, so it can stand in for
     /// a user that does not exist.
     pub fn check(&self, password: &[u8]) -> Option<Secret> {
+        if self.is_bcrypt() {
+            return self.check_with_bcrypt(password);
+        }
         let iterations = NonZeroU32::new(self.iterations.min(ITERATIONS_MAX));
         let secret = derive(password, &self.salt, iterations.unwrap_or(ITERATIONS));
         self.matches(&secret).then_some(secret)
+    }
+
+    /// A blank hash whose check takes as long as that of this one.
+    #[must_use]
+    pub fn to_blank(&self) -> PasswordHash {
+        PasswordHash {
+            iterations: self.iterations,
+            ..PasswordHash::default()
+        }
     }
 
     /// Makes a token for a user of a cluster. It is valid until `expires_ms`, in milliseconds since

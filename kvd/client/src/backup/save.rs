@@ -1,13 +1,15 @@
 //! Saves backups in files, and checks existing files.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read as _, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use kvd_api::limits::StoreLimits;
 use kvd_api::protocol::Consistency;
+use kvd_store::{SnapshotReader, Store};
 
-use super::format::{BackupError, BackupScan, BackupSummary};
+use super::format::{BackupError, BackupScan, BackupSummary, Front};
 use crate::client::{Client, ClientError};
 use crate::durable_file::{check_keys_stay, keep_owner, sync_dir_of, target_of};
 
@@ -90,25 +92,62 @@ pub async fn save(
     consistency: Consistency,
     file: &Path,
     replace: bool,
-    mut tell: impl FnMut(Progress),
+    tell: impl FnMut(Progress),
 ) -> Result<BackupSummary, SaveError> {
-    check_free(file, replace)?;
-    check_keys_stay(file, &[]).map_err(SaveError::io(file))?;
-    let file = &target_of(file).map_err(SaveError::io(file))?;
     // The file is created first: if that fails, the cluster need not produce a backup.
-    let mut draft = Draft::begin(file)?;
-    keep_owner(file, &draft.handle).map_err(SaveError::io(file))?;
+    let mut draft = Draft::begin(file, replace)?;
+    let summary = receive(client, consistency, file, tell, |piece| {
+        draft.write_all(piece).map_err(SaveError::io(file))
+    })
+    .await?;
+    draft.finish().map(|()| summary)
+}
+
+/// Receives a backup into memory. Errors name `file`.
+#[doc(hidden)]
+pub async fn load(
+    client: &Client,
+    consistency: Consistency,
+    file: &Path,
+    tell: impl FnMut(Progress),
+) -> Result<(BackupSummary, Store), SaveError> {
+    let (mut front, mut reader) = (
+        Front::default(),
+        SnapshotReader::new(StoreLimits::default()),
+    );
+    let take = |piece: &[u8]| {
+        front
+            .feed(piece, |state| reader.push(state))
+            .map_err(SaveError::damaged(file))
+    };
+    let summary = receive(client, consistency, file, tell, take).await?;
+    let (_, store) = reader
+        .finish()
+        .map_err(|error| SaveError::damaged(file)(front.snapshot_error(error)))?;
+    Ok((summary, store))
+}
+
+async fn receive(
+    client: &Client,
+    consistency: Consistency,
+    file: &Path,
+    mut tell: impl FnMut(Progress),
+    mut take: impl FnMut(&[u8]) -> Result<(), SaveError>,
+) -> Result<BackupSummary, SaveError> {
+    let (mut scan, mut bytes) = (BackupScan::default(), 0);
     let mut pieces = client.backup(consistency).await?;
     while let Some(piece) = pieces.next().await? {
-        draft.push(&piece)?;
-        let (keys, total) = draft.scan.keys();
+        scan.push(&piece).map_err(SaveError::damaged(file))?;
+        take(&piece)?;
+        bytes += piece.len() as u64;
+        let (keys, total) = scan.keys();
         tell(Progress {
-            bytes: draft.bytes,
+            bytes,
             keys,
             keys_total: total.unwrap_or(0),
         });
     }
-    draft.finish(replace)
+    scan.finish().map_err(SaveError::damaged(file))
 }
 
 fn check_free(file: &Path, replace: bool) -> Result<(), SaveError> {
@@ -127,17 +166,20 @@ fn check_free(file: &Path, replace: bool) -> Result<(), SaveError> {
 
 /// An incomplete backup with a temporary name. It is removed when this is dropped before `finish`.
 #[derive(Debug)]
-struct Draft {
+#[doc(hidden)]
+pub struct Draft {
     file: PathBuf,
     temporary: PathBuf,
     handle: File,
-    scan: BackupScan,
-    bytes: u64,
-    synced: u64,
+    replace: bool,
+    unsynced: u64,
 }
 
 impl Draft {
-    fn begin(file: &Path) -> Result<Draft, SaveError> {
+    pub fn begin(file: &Path, replace: bool) -> Result<Draft, SaveError> {
+        check_free(file, replace)?;
+        check_keys_stay(file, &[]).map_err(SaveError::io(file))?;
+        let file = &target_of(file).map_err(SaveError::io(file))?;
         let mut name = file.file_name().unwrap_or_default().to_os_string();
         name.push(format!(".{}{TEMPORARY}", std::process::id()));
         let temporary = file.with_file_name(name);
@@ -148,40 +190,40 @@ impl Draft {
             .truncate(true)
             .mode(0o600)
             .open(&temporary);
-        Ok(Draft {
+        let draft = Draft {
             handle: opened.map_err(SaveError::io(file))?,
             file: file.to_owned(),
             temporary,
-            scan: BackupScan::default(),
-            bytes: 0,
-            synced: 0,
-        })
+            replace,
+            unsynced: 0,
+        };
+        keep_owner(file, &draft.handle).map_err(SaveError::io(file))?;
+        Ok(draft)
     }
 
-    fn push(&mut self, piece: &[u8]) -> Result<(), SaveError> {
-        let checked = self.scan.push(piece);
-        checked.map_err(SaveError::damaged(&self.file))?;
-        let written = self.handle.write_all(piece);
-        written.map_err(SaveError::io(&self.file))?;
-        self.bytes += piece.len() as u64;
-        if self.bytes - self.synced >= STEP_BYTES {
-            self.synced = self.bytes;
-            let synced = self.handle.sync_data();
-            synced.map_err(SaveError::io(&self.file))?;
-        }
-        Ok(())
-    }
-
-    fn finish(mut self, replace: bool) -> Result<BackupSummary, SaveError> {
-        let summary = std::mem::take(&mut self.scan).finish();
-        let summary = summary.map_err(SaveError::damaged(&self.file))?;
+    pub fn finish(self) -> Result<(), SaveError> {
         let synced = self.handle.sync_all();
         synced.map_err(SaveError::io(&self.file))?;
-        check_free(&self.file, replace)?;
+        check_free(&self.file, self.replace)?;
         let renamed = fs::rename(&self.temporary, &self.file);
         renamed.map_err(SaveError::io(&self.file))?;
-        sync_dir_of(&self.file).map_err(SaveError::io(&self.file))?;
-        Ok(summary)
+        sync_dir_of(&self.file).map_err(SaveError::io(&self.file))
+    }
+}
+
+impl Write for Draft {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.unsynced >= STEP_BYTES {
+            self.unsynced = 0;
+            self.handle.sync_data()?;
+        }
+        let written = self.handle.write(bytes)?;
+        self.unsynced += written as u64;
+        Ok(written)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
 

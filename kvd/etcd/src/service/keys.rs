@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use kvd_api::span::Span;
-use kvd_etcd_proto::{Error, KeyValue};
-use kvd_store::history::Item;
+pub(super) use kvd_etcd_files::key_value;
+use kvd_etcd_proto::Error;
 use kvd_store::view::View;
 
 /// The keys that `key` and `range_end` stand for.
@@ -15,17 +15,6 @@ pub(super) fn span(key: Bytes, range_end: Bytes) -> Span {
             start: key,
             end: range_end,
         },
-    }
-}
-
-pub(super) fn key_value(item: Item<'_>) -> KeyValue {
-    KeyValue {
-        key: Bytes::copy_from_slice(item.key),
-        create_revision: item.create_revision.cast_signed(),
-        mod_revision: item.mod_revision.cast_signed(),
-        version: item.version.cast_signed(),
-        value: item.to_value(),
-        lease: item.lease.cast_signed(),
     }
 }
 

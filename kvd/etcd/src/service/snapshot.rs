@@ -1,4 +1,7 @@
-//! The call `Snapshot`: a backup of kvd, with the ending that etcd's clients check.
+//! The call `Snapshot`: a backup of kvd, with the ending that etcd's clients check. A node that
+//! was started as etcd sends etcd's own format.
+
+mod for_etcd;
 
 use bytes::Bytes;
 use kvd_api::protocol::{Consistency, Request, Response};
@@ -18,6 +21,9 @@ const PIECE_BYTES: usize = 512 << 10;
 
 /// The state is that of this node, which has caught up for the check of the [rule](crate::rules).
 pub(crate) async fn snapshot(call: &Call, _: Empty, sink: &mut Sink) -> Result<(), Status> {
+    if call.shared.node.profile().is_some() {
+        return for_etcd::send(call, sink).await;
+    }
     let estimate = call.view(true).await?.store.snapshot_bytes();
     // The node keeps one backup for each connection.
     let connection = call.shared.node.connect(call.user.principal.clone());

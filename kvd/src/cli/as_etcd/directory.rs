@@ -1,12 +1,13 @@
 //! The directory of `--data-dir`. It has the layout of a node's directory.
 
-use std::fs::DirBuilder;
 use std::io::ErrorKind;
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
+use std::net::TcpListener;
+use std::os::unix::fs::MetadataExt as _;
 use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
 
 use kvd_client::{durable_file, node_dir};
+use kvd_core::storage::content::Content;
 use kvd_core::storage::identity;
 use raft_log::fs::OsFs;
 use raft_net::Access;
@@ -14,20 +15,21 @@ use raft_net::pki::{IssuedCertificate, Validity};
 
 use super::given::Given;
 use super::{bitnami, refusal};
-use crate::config::{EtcdCertificate, Places};
+use crate::cli::service::report_progress;
+use crate::config::{Config, EtcdCertificate, Places};
 use crate::exit::Failure;
 use crate::offline::draft::{belongs_to_etcd, etcd_near};
-
-/// etcd needs a directory here, so a file keeps it from starting with old data or none.
-const BAR: &str = "member/snap";
-const BAR_TEXT: &str = "kvd has its data in ../data. This file keeps etcd from starting here.\n\
-    If you remove it, etcd starts without that data.\n";
+use crate::offline::takeover::layout::{KEPT, Layout, SNAP, WAL, create_private};
+use crate::offline::takeover::{Takeover, files};
 
 pub(super) struct Directory {
     pub(super) path: PathBuf,
     pub(super) places: Places,
     /// The name of the node whose data it has.
     pub(super) owner: Option<String>,
+    pub(super) has_etcd: bool,
+    /// The directory of etcd's log.
+    wal: PathBuf,
 }
 
 impl Directory {
@@ -43,20 +45,15 @@ impl Directory {
             true => Some(identity::look(&OsFs, &places.data)?.name),
             false => None,
         };
-        match (&owner, etcd_near(&places.data)) {
-            (None, Some(member)) => return Err(belongs_to_etcd(&member)),
-            (Some(_), member) if member.is_some() || !path.join(BAR).is_file() => {
-                return Err(member_was_changed(&path));
-            }
-            _ => {}
-        }
+        let wal = given.text("wal-dir").map_or(path.join(WAL), PathBuf::from);
+        let has_etcd = has_etcd(&Layout(path.clone()), &places.data, &wal)?;
         // A variable decides between the two defaults, and it may have come or gone.
         let other = if path == Path::new(bitnami::DATA_DIR) {
             &default
         } else {
             bitnami::DATA_DIR
         };
-        if owner.is_none() && has_data(Path::new(other)) {
+        if owner.is_none() && !has_etcd && has_data(Path::new(other)) {
             return Err(refusal(format!("{path:?} has no data, but {other:?} has"))
                 .with_help("name that directory with --data-dir, or move it away"));
         }
@@ -64,6 +61,8 @@ impl Directory {
             path,
             places,
             owner,
+            has_etcd,
+            wal,
         })
     }
 
@@ -78,15 +77,30 @@ impl Directory {
         create_private(&self.path)
     }
 
-    /// Must come before the node has data.
-    pub(super) fn lock_etcd_out(&self) -> Result<(), Failure> {
-        let file = self.path.join(BAR);
-        if file.is_file() {
-            return Ok(());
+    /// Locks etcd out. If it has data here, that is left to the takeover.
+    pub(super) fn claim(&self, config: &Config) -> Result<Option<Takeover>, Failure> {
+        let layout = Layout(self.path.clone());
+        if !self.has_etcd {
+            return layout.bar_etcd().map(|()| None);
         }
-        create_private(&self.path.join("member"))?;
-        durable_file::create(&file, BAR_TEXT.as_bytes(), 0o644)
-            .map_err(|error| Failure::storage(file, &error))
+        if config
+            .self_start
+            .as_ref()
+            .is_some_and(|it| it.from_backup.is_some())
+        {
+            return Err(refusal(
+                "KVD_CLUSTER_FROM_BACKUP is set, but the directory has data of etcd",
+            )
+            .with_help("remove the variable, or use an empty directory"));
+        }
+        let _progress = report_progress("reading the data of etcd");
+        let takeover = Takeover::begin(layout, self.wal.clone(), config)?;
+        // A node that cannot serve must leave the directory to etcd.
+        for port in config.as_etcd.iter().flat_map(|it| &it.ports) {
+            TcpListener::bind(port.listen)
+                .map_err(|error| Failure::start(&format!("the port {}", port.listen), &error))?;
+        }
+        Ok(Some(takeover))
     }
 
     /// `None` if the path is too long for a socket, or the volume has none. etcd would start there.
@@ -112,7 +126,16 @@ impl Directory {
         hosts: &[String],
         years: u32,
     ) -> Result<EtcdCertificate, Failure> {
-        let dir = self.path.join("fixtures/client");
+        let mut dir = self.path.join("fixtures/client");
+        // Only etcd writes this form, with a key on P-521.
+        if std::fs::read_to_string(dir.join("key.pem"))
+            .is_ok_and(|it| it.contains("EC PRIVATE KEY"))
+        {
+            dir.set_file_name("kvd");
+            tracing::warn!(
+                "kvd cannot use the key that etcd has made; its own certificate is in {dir:?}"
+            );
+        }
         let files = EtcdCertificate::new(dir.join("cert.pem"), dir.join("key.pem"));
         if !files.cert.exists() {
             create_private(&dir)?;
@@ -133,7 +156,7 @@ impl Directory {
 /// Runbooks remove `member` to begin anew, or replace it to restore.
 fn member_was_changed(dir: &Path) -> Failure {
     refusal("kvd has data in `data`, but `member` was removed or replaced").in_file(dir).with_help(format!(
-        "to give that data up, move `data` away; to keep it, move `member` away, and run there: mkdir member; touch {BAR}"
+        "to give that data up, move `data` away; to keep it, move `member` away, and run there: mkdir member; touch {SNAP}"
     ))
 }
 
@@ -142,7 +165,26 @@ fn has_data(dir: &Path) -> bool {
     node_dir::is_data_dir(&data) || etcd_near(&data).is_some()
 }
 
-fn create_private(dir: &Path) -> Result<(), Failure> {
-    let created = DirBuilder::new().recursive(true).mode(0o700).create(dir);
-    created.map_err(|error| Failure::storage(dir, &error))
+/// Whether there is data of etcd to take over. Fails if the directory leaves that in doubt.
+fn has_etcd(layout: &Layout, data: &Path, wal: &Path) -> Result<bool, Failure> {
+    let (path, near) = (&layout.0, etcd_near(data));
+    if Content::of(&OsFs, data)? == Content::Data {
+        return match near.is_none() && layout.is_barred() {
+            true => Ok(false),
+            false => Err(member_was_changed(path)),
+        };
+    }
+    match near {
+        Some(member) if member != path.join("member") => Err(belongs_to_etcd(&member)),
+        _ if layout.is_half_taken() => Ok(true),
+        _ if layout.has_kept_files() => Err(refusal(
+            "kvd has taken over from etcd here, but has no data",
+        )
+        .in_file(path)
+        .with_help(format!(
+            "bring `data` back, or move {KEPT} away to go on without it"
+        ))),
+        Some(_) => Ok(true),
+        None => Ok(!layout.is_barred() && !files(wal, "wal")?.is_empty()),
+    }
 }

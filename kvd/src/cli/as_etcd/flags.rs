@@ -110,7 +110,11 @@ const TABLE: &[(Treatment, &str, &str)] = &[
         "quota-backend-bytes=",
         "The memory budget limits the data; KVD_LIMITS_MEMORY_BYTES sets it.",
     ),
-    (Ignored, "wal-dir=", "The log lies in the data directory."),
+    (
+        Honoured,
+        "wal-dir=",
+        "Only to find etcd's log. The log of kvd lies in the data directory.",
+    ),
     (
         Ignored,
         "snapshot-count= snapshot-catchup-entries= max-snapshots= max-wals=",
@@ -150,7 +154,7 @@ const TABLE: &[(Treatment, &str, &str)] = &[
         "client-cert-file= client-key-file=",
         "The node does not dial its own port for clients.",
     ),
-    (Ignored, "bcrypt-cost=", "Passwords are hashed with PBKDF2."),
+    (Honoured, "bcrypt-cost=", "Up to 14."),
     (
         Ignored,
         "enable-v2 v2-deprecation= experimental-enable-v2v3=",

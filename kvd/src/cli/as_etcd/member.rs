@@ -58,6 +58,10 @@ fn used(urls: &[Url]) -> &Url {
 }
 
 fn check_cluster(given: &Given, dir: &Directory) -> Result<(), Failure> {
+    let state = given.one_of("initial-cluster-state", &["new", "existing"])?;
+    if dir.owner.is_some() || dir.has_etcd {
+        return Ok(());
+    }
     let (name, entries) = (given.name(), given.list("initial-cluster"));
     let mut names = Vec::from_iter(entries.iter().filter_map(|it| it.split('=').next()));
     names.dedup();
@@ -68,10 +72,6 @@ fn check_cluster(given: &Given, dir: &Directory) -> Result<(), Failure> {
                 "lists several members, but `kvd etcd` starts only a single one",
             )
             .with_help("docs/guides/containers.md starts a cluster"));
-    }
-    let state = given.one_of("initial-cluster-state", &["new", "existing"])?;
-    if dir.owner.is_some() {
-        return Ok(());
     }
     if state == Some("existing") {
         return Err(given

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use kvd_api::limits::CommandLimits;
 use kvd_api::nested::{LONG_LIST_MAX, VALUE_BYTES};
+use kvd_api::rights::password::BCRYPT_COSTS;
 use kvd_etcd::profile::{Profile, Retention};
 use raft_net::ClusterId;
 
@@ -73,6 +74,7 @@ pub(super) fn translate(given: &Given, dir: &Directory) -> Result<(Sources, AsEt
             ports,
             tls,
             profile,
+            takes_over: dir.has_etcd,
         },
     ))
 }
@@ -99,6 +101,7 @@ fn profile(given: &Given, member: &Member) -> Result<Profile, Failure> {
         retention: retention(given)?,
         names_users: given.is_on("client-cert-auth")?,
         has_simple_tokens: jwt_lifetime(given)?.is_none(),
+        bcrypt_cost: bcrypt_cost(given)?,
         hosts: hosts.unwrap_or_default(),
         has_gateway: !given.has("enable-grpc-gateway") || given.is_on("enable-grpc-gateway")?,
         root_password: given.root_password.clone(),
@@ -114,6 +117,15 @@ fn limit(given: &Given, flag: &str, most: usize) -> Result<Option<usize>, Failur
         );
     }
     Ok(wanted.map(|it| it.min(most as u64) as usize))
+}
+
+/// etcd takes its default for a cost that is too low.
+fn bcrypt_cost(given: &Given) -> Result<u32, Failure> {
+    let cost = limit(given, "bcrypt-cost", *BCRYPT_COSTS.end() as usize)?;
+    Ok(cost
+        .map(|it| it as u32)
+        .filter(|it| BCRYPT_COSTS.contains(it))
+        .unwrap_or(10))
 }
 
 fn retention(given: &Given) -> Result<Option<Retention>, Failure> {

@@ -2,6 +2,7 @@
 
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
@@ -18,11 +19,12 @@ use tokio::sync::{mpsc, watch};
 
 use super::{Signals, extension_us, has_valid_certificate, notify, report_progress};
 use crate::config::{Config, SelfStart};
-use crate::exit::Failure;
+use crate::exit::{ExitCode, Failure};
 use crate::node::{WaitingPort, tell_waiting};
-use crate::offline::draft::{EmptyDir, Interrupted};
+use crate::offline::draft::{EmptyDir, Interrupted, Seed};
 use crate::offline::issuer::{Issuer, Placeholders};
-use crate::offline::restore::backup;
+use crate::offline::restore::backup::Origin;
+use crate::offline::takeover::Takeover;
 
 const PAUSE: Duration = Duration::from_millis(250);
 const ANSWER_PATIENCE: Duration = Duration::from_secs(2);
@@ -36,13 +38,18 @@ const RESTORING: &str = "restoring the backup";
 /// meanwhile. `None` if a signal ended the wait.
 pub(super) async fn find_place(
     config: &Config,
+    takeover: Option<&Arc<Takeover>>,
     signals: &mut Signals,
 ) -> Result<Option<(ClusterId, Option<WaitingPort>)>, Failure> {
     let mut port = None;
     loop {
-        match search(config, &mut port, signals).await {
+        match search(config, takeover, &mut port, signals).await {
             Ok(true) => break,
             Ok(false) => return Ok(None),
+            Err(Interrupted::Changed) if takeover.is_some() => {
+                let what = "the directory has changed during the takeover";
+                return Err(Failure::new(ExitCode::DirectoryInUse, what).with_help("start again"));
+            }
             Err(Interrupted::Changed) => {
                 let data = config.node.data.display();
                 tracing::warn!(%data, "the data directory has changed, and is read again");
@@ -50,6 +57,7 @@ pub(super) async fn find_place(
             Err(Interrupted::Failed(failure)) => return Err(failure),
         }
     }
+    takeover.map(|it| it.finish()).transpose()?;
     match identity::look(&OsFs, &config.node.data) {
         Err(error @ identity::IdentityError::Missing { .. }) => {
             Err(Failure::from(error).with_help(super::START_EMPTY))
@@ -61,6 +69,7 @@ pub(super) async fn find_place(
 /// Waits under a new id until the directory can be started. Returns false if a signal ended the wait.
 async fn search(
     config: &Config,
+    takeover: Option<&Arc<Takeover>>,
     port: &mut Option<WaitingPort>,
     signals: &mut Signals,
 ) -> Result<bool, Interrupted> {
@@ -102,8 +111,15 @@ async fn search(
     let (status, why) = watch::channel("it asks the other nodes".to_owned());
     let socket = config.node.socket.as_deref();
     let telling = socket.map(|path| tell_waiting(path, why)).transpose()?;
+    let draft = dir
+        .draft()
+        .filter(|_| !takeover.is_some_and(|it| it.is_open_to_etcd()));
     let search = Search {
-        newcomer: Newcomer::new(settings, dir.draft()),
+        newcomer: Newcomer::new(settings, draft),
+        seed: takeover
+            .cloned()
+            .map(Seed::Etcd)
+            .or(start.from_backup.clone().map(Seed::Backup)),
         start,
         own_port: config
             .as_etcd
@@ -148,6 +164,7 @@ async fn wait_for_port(mut address: SocketAddr) {
 
 struct Search<'a> {
     newcomer: Newcomer,
+    seed: Option<Seed>,
     start: &'a SelfStart,
     /// Where the node asks in place of its own address. A single etcd needs no address that works.
     own_port: Option<String>,
@@ -169,6 +186,12 @@ impl Search<'_> {
             dir.check()?;
             match self.newcomer.decide(&round) {
                 Ok(Step::Found(plan)) => dir = self.found(dir, plan).await?,
+                Ok(Step::Join(_)) if matches!(self.seed, Some(Seed::Etcd(_))) => {
+                    let what = "a cluster lists this node, and would replace the data of etcd";
+                    return Err(Failure::new(ExitCode::Configuration, what)
+                        .with_help("stop that cluster, or use an empty directory")
+                        .into());
+                }
                 Ok(Step::Join(view)) => {
                     tracing::info!(cluster = %ClusterId(view.cluster), "joining as a learner");
                     return dir.join(self.newcomer.own().id, view);
@@ -192,26 +215,24 @@ impl Search<'_> {
         let checked = self.issuer.issue_with(Placeholders::Only(&[]));
         checked.map_err(|error| self.issuer.failure(error))?;
         tracing::info!(cluster = %ClusterId(plan.cluster), backup = plan.backup, "founding");
-        let (id, backup) = (self.newcomer.own().id, self.start.from_backup.clone());
-        let _progress = backup.is_some().then(|| {
+        let (id, seed) = (self.newcomer.own().id, self.seed.clone());
+        let _progress = seed.is_some().then(|| {
             self.status.send_replace(RESTORING.to_owned());
             report_progress(RESTORING)
         });
-        let make = move || dir.found(id, plan, backup.as_deref()).map(|()| dir);
+        let make = move || dir.found(id, plan, seed.as_ref()).map(|()| dir);
         let made = tokio::task::spawn_blocking(make).await;
         made.expect("making a draft does not panic")
     }
 
     /// Follows the backup and the certificates: the wait may be long, and they may be its cause.
     fn read_files(&mut self) -> anyhow::Result<()> {
-        self.newcomer.backup =
-            self.start
-                .from_backup
-                .as_ref()
-                .map(|file| match backup::read_header(file) {
-                    Ok(header) => Ok(backup::describe(&header)),
-                    Err(error) => Err(format!("{}: {error}", file.display())),
-                });
+        self.newcomer.backup = self.seed.as_ref().map(|seed| match seed {
+            Seed::Backup(file) => Origin::read(file)
+                .map(|it| it.description)
+                .map_err(|error| format!("{}: {error}", file.display())),
+            Seed::Etcd(_) => Ok("the data of etcd".to_owned()),
+        });
         Ok(self.endpoint.reload(self.issuer.issue()?)?)
     }
 

@@ -1,18 +1,30 @@
-//! Reads the backup that a new cluster starts from.
+//! Reads the backup that a new cluster starts from. It may be a snapshot of etcd.
 
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Read as _};
 use std::path::Path;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use kvd_api::limits::StoreLimits;
 use kvd_client::backup::{BackupError, BackupHeader, Front};
+use kvd_etcd_files::{Database, Error};
+use kvd_store::store::rebuild::Room;
 use kvd_store::{SnapshotReader, Store};
 
-use super::PIECE_BYTES;
+use super::{Longest, PIECE_BYTES};
+use crate::config::{Config, FoundBudget};
 use crate::exit::{ExitCode, Failure};
 
-/// Reads a backup into a store.
-pub(crate) fn read(file: &Path) -> Result<(BackupHeader, Store), Failure> {
+/// Where a backup comes from.
+pub(crate) struct Origin {
+    pub(crate) cluster_name: String,
+    pub(crate) made: SystemTime,
+    /// Tells one backup from all others.
+    pub(crate) description: String,
+}
+
+/// Reads a backup into a store. The data of etcd may take `memory_bytes`.
+pub(crate) fn read(file: &Path, memory_bytes: u64) -> Result<(Origin, Store), Failure> {
     let unreadable = |error: io::Error| match error.kind() == io::ErrorKind::NotFound {
         true => Failure::new(ExitCode::Usage, error).in_file(file),
         false => Failure::storage(file, &error),
@@ -26,6 +38,9 @@ pub(crate) fn read(file: &Path) -> Result<(BackupHeader, Store), Failure> {
     };
     let handle = File::open(file).map_err(unreadable)?;
     let mut reader = BufReader::with_capacity(PIECE_BYTES, handle);
+    if kvd_api::etcd::is_snapshot(reader.fill_buf().map_err(unreadable)?) {
+        return read_of_etcd(reader.get_ref(), memory_bytes).map_err(etcd_failure(file));
+    }
     let mut front = Front::default();
     let mut snapshot = SnapshotReader::new(StoreLimits::default());
     loop {
@@ -41,29 +56,110 @@ pub(crate) fn read(file: &Path) -> Result<(BackupHeader, Store), Failure> {
     }
     let (header, begins) = front.finish().map_err(damaged)?;
     match snapshot.finish() {
-        Ok((_, store)) => Ok((header, store)),
+        Ok((_, store)) => Ok((Origin::of(header), store)),
         Err(error) => Err(damaged(BackupError::Snapshot { begins, error })),
     }
 }
 
-/// Reads only the beginning of a backup.
-pub(crate) fn read_header(file: &Path) -> anyhow::Result<BackupHeader> {
-    let (mut beginning, mut front) = (Vec::new(), Front::default());
-    File::open(file)?
-        .take(PIECE_BYTES as u64)
-        .read_to_end(&mut beginning)?;
-    front.push(&beginning)?;
-    Ok(front.finish()?.0)
+fn read_of_etcd(file: &File, memory_bytes: u64) -> Result<(Origin, Store), Error> {
+    // The revision jumps, which ends the history.
+    let room = Room {
+        data: memory_bytes,
+        with_history: 0,
+    };
+    Ok((
+        Origin::of_etcd(file)?,
+        Database::open_snapshot(file)?.read(room, &mut drop)?,
+    ))
 }
 
-/// A text that tells one backup from all others.
-pub(crate) fn describe(header: &BackupHeader) -> String {
-    let BackupHeader {
-        cluster_name,
-        node,
-        made_unix_ms,
-        keys,
-        ..
-    } = header;
-    format!("{keys} keys of {cluster_name}, saved by {node} at {made_unix_ms}")
+impl Origin {
+    /// Reads only one end of a backup.
+    pub(crate) fn read(file: &Path) -> anyhow::Result<Origin> {
+        let (file, mut beginning, mut front) = (File::open(file)?, Vec::new(), Front::default());
+        (&file)
+            .take(PIECE_BYTES as u64)
+            .read_to_end(&mut beginning)?;
+        if kvd_api::etcd::is_snapshot(&beginning) {
+            return Ok(Origin::of_etcd(&file)?);
+        }
+        front.push(&beginning)?;
+        Ok(Origin::of(front.finish()?.0))
+    }
+
+    fn of(header: BackupHeader) -> Origin {
+        let BackupHeader {
+            cluster_name,
+            node,
+            made_unix_ms,
+            keys,
+            ..
+        } = header;
+        Origin {
+            description: format!(
+                "{keys} keys of {cluster_name}, saved by {node} at {made_unix_ms}"
+            ),
+            made: UNIX_EPOCH + Duration::from_millis(made_unix_ms),
+            cluster_name,
+        }
+    }
+
+    /// Such a file has neither a name of its cluster nor a time.
+    fn of_etcd(file: &File) -> Result<Origin, Error> {
+        let digest = Database::stated_digest(file)?
+            .map(|it| format!("{it:02x}"))
+            .concat();
+        Ok(Origin {
+            cluster_name: "etcd".to_owned(),
+            made: file.metadata()?.modified()?.max(UNIX_EPOCH),
+            description: format!("the snapshot {digest} of etcd"),
+        })
+    }
+}
+
+/// The memory in which a node must hold its first state.
+pub(crate) fn room(config: &Config) -> Room {
+    let share = FoundBudget::find(config.memory_bytes).budget.share();
+    Room {
+        data: share.data_bytes(),
+        with_history: share.bytes(),
+    }
+}
+
+pub(crate) fn check_limits(store: &Store, config: &Config, file: &Path) -> Result<(), Failure> {
+    let exceeded = Longest::of(store).beyond(config.limits.key_bytes, config.limits.value_bytes);
+    let Some((key, bytes)) = exceeded.first() else {
+        return Ok(());
+    };
+    let help = format!(
+        "set limits.{key} to {bytes} on all nodes; its variable is KVD_LIMITS_{}",
+        key.to_uppercase()
+    );
+    Err(Failure::new(
+        ExitCode::Configuration,
+        "the data exceeds a limit of this node",
+    )
+    .in_file(file)
+    .with_help(help))
+}
+
+pub(crate) fn etcd_failure(file: &Path) -> impl FnOnce(Error) -> Failure {
+    move |error| {
+        let (code, help) = match &error {
+            Error::Io(error) => return Failure::storage(file, error),
+            Error::Damaged(_) => (
+                ExitCode::DataDamaged,
+                "start from a whole file of `etcdctl snapshot save`, or copy the keys of a running etcd with `kvctl import --from-etcd`",
+            ),
+            Error::Memory => (
+                ExitCode::Configuration,
+                "give the node more memory, also in KVD_LIMITS_MEMORY_BYTES if that is set; or delete keys in etcd, and run `etcdctl compact`",
+            ),
+            _ => (
+                ExitCode::Configuration,
+                "change that in etcd, run `etcdctl compact` with its present revision, and try again",
+            ),
+        };
+        Failure::new(code, error).in_file(file).with_help(help)
+    }
 }

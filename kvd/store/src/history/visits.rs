@@ -50,6 +50,17 @@ pub struct Event<'a> {
     pub previous: Option<Item<'a>>,
 }
 
+/// The present items, in the order of their last writes.
+#[derive(Debug)]
+pub struct ByRevision<'a>(Vec<(u64, &'a Record)>);
+
+impl ByRevision<'_> {
+    /// Visits them.
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = Item<'_>> {
+        self.0.iter().map(|(_, record)| Item::new(record))
+    }
+}
+
 impl<'a> Item<'a> {
     fn new(record: &'a Record) -> Item<'a> {
         let numbers = record.numbers();
@@ -71,6 +82,22 @@ impl<'a> Item<'a> {
 }
 
 impl Store {
+    /// Sorts all keys in one step, so it must not run in an event loop.
+    pub fn by_revision(&self) -> ByRevision<'_> {
+        let mut all = Vec::with_capacity(self.data.len());
+        all.extend(
+            self.data
+                .iter_at(0)
+                .map(|(_, it)| (it.numbers().mod_revision, it)),
+        );
+        all.sort_unstable_by(|one, other| {
+            one.0
+                .cmp(&other.0)
+                .then_with(|| one.1.key().cmp(other.1.key()))
+        });
+        ByRevision(all)
+    }
+
     /// Visits the keys of a span as they were at a revision, in order.
     ///
     /// The revision before [`Store::oldest_change`] can be read too. It is the state that the

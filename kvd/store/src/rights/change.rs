@@ -101,6 +101,17 @@ impl Draft<'_> {
             RightsChange::SetPassword { user, password } => {
                 self.change_user(&user).map(|user| user.password = password)
             }
+            RightsChange::CompletePassword { user, password } => {
+                let stored = self
+                    .table
+                    .users
+                    .get_mut(&user)
+                    .and_then(|it| it.password.as_mut());
+                if let Some(stored) = stored.filter(|it| password.completes(it)) {
+                    *stored = password;
+                }
+                Ok(())
+            }
             RightsChange::GrantRole { user, role } => self.grant_role(&user, role),
             RightsChange::RevokeRole { user, role } => self.revoke_role(&user, role),
             RightsChange::EnsureRole { role } if self.table.roles.contains_key(&role) => Ok(()),

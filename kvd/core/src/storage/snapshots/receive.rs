@@ -48,6 +48,13 @@ impl<F: Fs> SnapshotDir<F> {
 }
 
 impl<F: Fs> Incoming<F> {
+    /// Only checks the bytes, for a caller that has their state in memory.
+    #[must_use]
+    pub fn without_state(mut self) -> Incoming<F> {
+        self.reader = None;
+        self
+    }
+
     /// Adds the next bytes.
     ///
     /// # Errors

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use kvd_api::access::Access;
 use kvd_api::auth::Operation;
-use kvd_api::rights::{self, Level, ROOT, RightsChange};
-use kvd_api::span::Span;
+use kvd_api::rights::{ROOT, RightsChange};
+use kvd_etcd_files::permission::{from_etcd, span, to_etcd};
 use kvd_etcd_proto::{
     AuthName, AuthRole, AuthRoleGetResponse, AuthRoleGrantPermissionRequest,
     AuthRoleRevokePermissionRequest, AuthRolesResponse, Empty, Error, Permission, PermissionType,
@@ -13,11 +13,7 @@ use tonic::Status;
 
 use super::change;
 use crate::call::Call;
-use crate::service::keys;
 use crate::wire::Answer;
-
-/// As a key, the first one; as the end of a range, no end.
-const ZERO: Bytes = Bytes::from_static(b"\0");
 
 pub(crate) async fn add(call: &Call, request: AuthName) -> Result<Answer, Status> {
     if request.name.is_empty() {
@@ -35,18 +31,8 @@ pub(crate) async fn grant(
     request: AuthRoleGrantPermissionRequest,
 ) -> Result<Answer, Status> {
     let given = request.perm.ok_or(Error::PermissionNotGiven)?;
-    let level = match PermissionType::of(given.perm_type) {
-        Some(PermissionType::Read) => Level::Read,
-        Some(PermissionType::Write) => Level::Write,
-        Some(PermissionType::ReadWrite) => Level::ReadWrite,
-        None => {
-            return Err(Status::invalid_argument(
-                "kvd: unknown type of a permission",
-            ));
-        }
-    };
-    let span = span(given.key, given.range_end);
-    let (role, permission) = (request.name, rights::Permission { span, level });
+    let unknown = || Status::invalid_argument("kvd: unknown type of a permission");
+    let (role, permission) = (request.name, from_etcd(given).ok_or_else(unknown)?);
     change(call, RightsChange::GrantKeys { role, permission }).await
 }
 
@@ -72,7 +58,7 @@ pub(crate) async fn get(call: &Call, AuthRole { role }: AuthRole) -> Result<Answ
     let permissions = permissions.ok_or(Error::RoleNotFound)?;
     let perm = match role == ROOT {
         true => vec![everything()],
-        false => permissions.iter().map(shown).collect(),
+        false => permissions.iter().map(to_etcd).collect(),
     };
     let header = call.header(view.store.revision());
     Ok(call.answer(&AuthRoleGetResponse { header, perm }))
@@ -87,38 +73,11 @@ pub(crate) async fn list(call: &Call, _: Empty) -> Result<Answer, Status> {
     }))
 }
 
-/// All keys get the span that `kvctl` gives them, so that either API can revoke what the other has
-/// granted.
-fn span(key: Bytes, range_end: Bytes) -> Span {
-    match keys::span(key, range_end) {
-        Span::From(start) if start == ZERO => Span::From(Bytes::new()),
-        span => span,
-    }
-}
-
-fn shown(permission: &rights::Permission) -> Permission {
-    let (key, range_end) = match permission.span.clone() {
-        Span::Key(key) => (key, Bytes::new()),
-        Span::Between { start, end } => (start, end),
-        Span::From(start) => (start.max(ZERO), ZERO),
-    };
-    let perm_type = match permission.level {
-        Level::Read => PermissionType::Read,
-        Level::Write => PermissionType::Write,
-        Level::ReadWrite => PermissionType::ReadWrite,
-    } as i32;
-    Permission {
-        perm_type,
-        key,
-        range_end,
-    }
-}
-
 /// What etcd shows for the role `root`.
 fn everything() -> Permission {
     Permission {
         perm_type: PermissionType::ReadWrite as i32,
         key: Bytes::new(),
-        range_end: ZERO,
+        range_end: Bytes::from_static(b"\0"),
     }
 }

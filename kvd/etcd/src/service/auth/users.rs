@@ -39,7 +39,7 @@ pub(crate) async fn change_password(
 async fn hash(call: &Call, password: &str, hashed: &str) -> Result<Option<PasswordHash>, Status> {
     if !hashed.is_empty() {
         return Err(Status::invalid_argument(
-            "kvd: hashedPassword is not supported, because kvd has no bcrypt; send the password",
+            "kvd: hashedPassword is not supported; send the password",
         ));
     }
     if password.is_empty() {

@@ -28,9 +28,9 @@ class ControlPlane:
         server = self._start(
             "kube-apiserver",
             f"--etcd-servers={','.join(self._store.urls)}",
-            f"--etcd-cafile={self._store.cacert}",
-            f"--etcd-certfile={self._store.cert}",
-            f"--etcd-keyfile={self._store.key}",
+            f"--etcd-cafile={self._store.cacert or ''}",
+            f"--etcd-certfile={self._store.cert or ''}",
+            f"--etcd-keyfile={self._store.key or ''}",
             f"--etcd-compaction-interval={compaction_interval}",
             f"--event-ttl={EVENT_TTL_S}s",
             # Without their cache, lists and watches of secrets reach the store.

@@ -1,0 +1,135 @@
+//! Takes over the directory of an etcd. See `docs/dev/design/032`.
+//!
+//! The data is read before anything changes. The newcomer makes its draft from it, and etcd is locked
+//! out before the node runs on that draft.
+
+mod checks;
+pub(crate) mod layout;
+
+use std::fs::{File, TryLockError};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use kvd_core::budget::mebibytes;
+use kvd_etcd_files::Database;
+use kvd_store::Store;
+use kvd_store::store::rebuild::Room;
+use parking_lot::Mutex;
+
+pub(crate) use self::checks::files;
+use self::layout::Layout;
+use super::restore::backup::{check_limits, etcd_failure, room};
+use crate::config::Config;
+use crate::exit::{ExitCode, Failure};
+
+const PROGRESS_PAUSE: Duration = Duration::from_secs(2);
+
+pub(crate) struct Takeover {
+    layout: Layout,
+    room: Room,
+    /// The database, with the lock that keeps etcd from starting. `None` once etcd is locked out.
+    lock: Mutex<Option<File>>,
+    /// `None` once a draft has taken it.
+    store: Mutex<Option<Store>>,
+}
+
+impl Takeover {
+    /// Checks and reads the directory. It changes nothing. `wal` is the directory of etcd's log.
+    pub(crate) fn begin(
+        layout: Layout,
+        wal: PathBuf,
+        config: &Config,
+    ) -> Result<Takeover, Failure> {
+        let mut takeover = Takeover {
+            layout,
+            room: room(config),
+            lock: Mutex::default(),
+            store: Mutex::default(),
+        };
+        if !takeover.layout.is_half_taken() {
+            let path = takeover.layout.database();
+            let file = lock(&path)?;
+            checks::require_whole(&file, &path, &wal)?;
+            takeover.lock = Mutex::new(Some(file));
+        }
+        let store = takeover.store()?;
+        check_limits(&store, config, &takeover.layout.database())?;
+        takeover.store = Mutex::new(Some(store));
+        Ok(takeover)
+    }
+
+    /// Whether etcd may have run since the directory's draft was made.
+    pub(crate) fn is_open_to_etcd(&self) -> bool {
+        self.lock.lock().is_some()
+    }
+
+    /// The data. A second call reads it again, because the memory may not hold two copies.
+    pub(crate) fn store(&self) -> Result<Store, Failure> {
+        if let Some(store) = self.store.lock().take() {
+            return Ok(store);
+        }
+        let path = self.layout.database();
+        let file = open(&path)?;
+        let size = mebibytes(
+            file.metadata()
+                .map_err(|error| Failure::storage(&path, &error))?
+                .len(),
+        );
+        tracing::info!(file = ?path, size, "reading the data of etcd");
+        let mut told = Instant::now();
+        let mut tell = |bytes| {
+            if told.elapsed() > PROGRESS_PAUSE {
+                told = Instant::now();
+                tracing::info!("read {} of at most {size}", mebibytes(bytes));
+            }
+        };
+        let store = Database::open(&file)
+            .and_then(|it| it.read(self.room, &mut tell))
+            .map_err(etcd_failure(&path))?;
+        tracing::info!(
+            keys = store.key_count(),
+            revision = store.revision(),
+            oldest_revision = store.oldest_revision(),
+            "the data of etcd is read"
+        );
+        Ok(store)
+    }
+
+    /// Locks etcd out for good. The directory must have a draft with its data.
+    pub(crate) fn finish(&self) -> Result<(), Failure> {
+        let kept = self.layout.move_aside()?;
+        tracing::info!(
+            "etcd is locked out; its files are in {kept:?}, and may be deleted once this node is ready"
+        );
+        // An open file would keep its space after that.
+        *self.lock.lock() = None;
+        *self.store.lock() = None;
+        Ok(())
+    }
+}
+
+fn open(path: &Path) -> Result<File, Failure> {
+    File::open(path).map_err(|error| match error.kind() {
+        std::io::ErrorKind::NotFound => Failure::new(
+            ExitCode::Configuration,
+            "there are traces of the data of etcd, but its database is missing",
+        )
+        .in_file(path)
+        .with_help("bring it back; to begin anew, empty the data directory and that of --wal-dir"),
+        _ => Failure::storage(path, &error),
+    })
+}
+
+fn lock(path: &Path) -> Result<File, Failure> {
+    let file = open(path)?;
+    match file.try_lock_shared() {
+        Ok(()) => Ok(file),
+        Err(TryLockError::Error(error)) => Err(Failure::storage(path, &error)),
+        Err(TryLockError::WouldBlock) => Err(Failure::new(
+            ExitCode::DirectoryInUse,
+            "etcd is running on this directory",
+        )
+        .in_file(path)
+        .with_help("stop it with SIGTERM, and start again")),
+    }
+}

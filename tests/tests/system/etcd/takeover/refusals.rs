@@ -1,0 +1,130 @@
+//! Directories that kvd must leave as they are.
+
+use std::net::TcpListener;
+
+use kvd_tests::EtcdHome;
+
+use super::{ETCD, KVD, home, home_with, session, within};
+
+#[track_caller]
+fn assert_refused(home: &EtcdHome, line: &str, code: i32, cause: &str) {
+    let files = || {
+        home.run("find d | sort; find d -type f | sort | xargs cksum")
+            .ok()
+    };
+    let before = files();
+    let error = home.run(line).expect_code(code).stderr;
+    assert!(error.contains(cause), "{cause}: {error}");
+    assert_eq!(files(), before, "{cause}");
+}
+
+#[test]
+fn directory_in_doubt_stays_unchanged() {
+    within(home(), |home| {
+        let running = format!("ctl put a 1; ctl snapshot save s; {KVD} || [ $? = 75 ]");
+        session(home, ETCD, &running);
+        home.run("cp -r d older").ok();
+        session(home, ETCD, "ctl put a 2");
+        home.run("mv d first").ok();
+        for (change, code, cause) in [
+            (
+                "cp older/member/snap/db d/member/snap",
+                78,
+                "stopped cleanly",
+            ),
+            (
+                "cp older/member/wal/*.wal d/member/wal",
+                78,
+                "stopped cleanly",
+            ),
+            ("rm -r d/member/wal", 78, "--wal-dir"),
+            ("rm -r d/member/snap", 78, "database is missing"),
+            ("truncate -s 9000 d/member/snap/db", 65, "damaged"),
+            (
+                "sed -i s/localhost/localhose/ d/member/wal/*.wal",
+                65,
+                "checksum",
+            ),
+            (
+                "sed -i s/authUsers/authUserz/g d/member/snap/db",
+                65,
+                "bucket",
+            ),
+        ] {
+            home.run(&format!("rm -rf d; cp -r first d; {change}")).ok();
+            assert_refused(home, KVD, code, cause);
+        }
+        home.run("rm -r d; mv first d").ok();
+        let taken = TcpListener::bind(home.clients).unwrap();
+        assert_refused(home, KVD, 71, "in use");
+        drop(taken);
+        let roomy = format!("{ETCD} --max-request-bytes 9000000");
+        session(
+            home,
+            &roomy,
+            "head -c 1900000 /dev/zero >v; for key in $(seq 16); do ctl put $key <v; done",
+        );
+        assert_refused(home, KVD, 78, "KVD_LIMITS_VALUE_BYTES");
+        assert_refused(
+            home,
+            &format!("KVD_LIMITS_MEMORY_BYTES=64MiB {KVD}"),
+            78,
+            "more memory",
+        );
+        session(
+            home,
+            ETCD,
+            &format!(
+                "ctl member add b --learner --peer-urls http://127.0.0.1:{}",
+                kvd_tests::free_port()
+            ),
+        );
+        assert_refused(home, KVD, 78, "2 members");
+    });
+}
+
+#[test]
+fn old_data_never_comes_back() {
+    within(home(), |home| {
+        let flags = "--wal-dir w --initial-cluster-state existing --initial-cluster a=http://a:1,b=http://b:1";
+        session(
+            home,
+            &format!("{ETCD} --wal-dir w"),
+            "ctl put a old; ctl snapshot save s",
+        );
+        session(home, &format!("{KVD} {flags}"), "ctl put a new");
+        assert_refused(home, &format!("{ETCD} --wal-dir w"), 1, "snap");
+        home.run("mv d/data aside").ok();
+        assert_refused(home, KVD, 78, "has no data");
+        home.run("mv aside d/data; rm -r d/member/etcd").ok();
+        assert_eq!(
+            session(home, &format!("{KVD} {flags}"), "ctl get a"),
+            "a\nnew\n"
+        );
+
+        home.run("etcdutl snapshot restore s --data-dir r --bump-revision 998 --mark-compacted; rm -r d/member; mv r/member d").ok();
+        assert_refused(home, KVD, 78, "move `data` away");
+        home.run("mv d/data aside").ok();
+        let restored = session(home, KVD, "ctl get a -w fields");
+        assert!(
+            restored.contains("\"Revision\" : 1000\n") && restored.contains("old"),
+            "{restored}"
+        );
+    });
+}
+
+#[test]
+fn keys_of_version_2_are_found_in_log_and_snap() {
+    within(home_with("etcd-3.5", "go"), |home| {
+        for count in [2, 10_000] {
+            let script = "curl -sf -XPUT $CLIENTS/v2/keys/a -d value=1; for key in $(seq 8); do ctl put $key 1; done";
+            session(
+                home,
+                &format!("old $PORTS --data-dir d --enable-v2 --snapshot-count {count}"),
+                script,
+            );
+            assert_refused(home, KVD, 78, "version 2");
+            home.run("rm -r d").ok();
+        }
+    });
+}
