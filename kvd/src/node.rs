@@ -54,7 +54,9 @@ use self::leaders::Herald;
 pub use self::leaders::{Leader, Leaders};
 pub use self::memory::Allocator;
 #[cfg(feature = "server")]
-pub(crate) use self::{clients::unix_socket::tell_waiting, http::waiting::WaitingPort};
+pub(crate) use self::{
+    clients::unix_socket::tell_waiting, etcd::foreign::check_etcd_ports, http::waiting::WaitingPort,
+};
 use crate::config::Config;
 use crate::exit::Failure;
 

@@ -196,7 +196,7 @@ impl From<RebuildError> for Error {
         match error {
             RebuildError::Inconsistent(what) => Error::Damaged(what),
             RebuildError::Limit(what) => Error::Unsupported(what),
-            RebuildError::Memory => Error::Memory,
+            RebuildError::Memory(bytes) => Error::Memory(bytes),
         }
     }
 }

@@ -31,9 +31,9 @@ pub enum Error {
     /// It has something that kvd cannot hold.
     #[error("{0}")]
     Unsupported(String),
-    /// Its data exceeds the given memory.
-    #[error("the data of etcd needs more memory than the node has")]
-    Memory,
+    /// Its data exceeds this many bytes of memory.
+    #[error("the data of etcd needs more memory than the {} MiB that the budget leaves for data", .0 >> 20)]
+    Memory(u64),
 }
 
 type Result<T> = std::result::Result<T, Error>;

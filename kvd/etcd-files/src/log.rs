@@ -12,7 +12,7 @@ use bytes::Bytes;
 use prost::Message as _;
 use serde_json::Value;
 
-use self::messages::{Entry, Mark, MemberChange, Record, Request, SnapFile, Snapshot};
+use self::messages::{Entry, Inquiry, Mark, MemberChange, Record, Request, SnapFile, Snapshot};
 use crate::{Result, damaged, require};
 
 const RECORD_BYTES_MAX: u64 = 64 << 20;
@@ -94,9 +94,9 @@ impl Log {
         let is_change = match kind {
             Entry::REQUEST if data.is_empty() => false,
             Entry::REQUEST => {
-                let request = Request::decode(data)?;
+                let request = Request::decode(data.clone())?;
                 self.has_v2_keys |= request.writes_v2_key();
-                request.may_change_data()
+                !request.is_v2() && !Inquiry::decode(data)?.only_reads()
             }
             Entry::MEMBER_CHANGE => {
                 match MemberChange::decode(data)? {

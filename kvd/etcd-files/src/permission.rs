@@ -36,8 +36,6 @@ pub fn from_etcd(given: Permission) -> Option<rights::Permission> {
 pub fn to_etcd(permission: &rights::Permission) -> Permission {
     let (key, range_end) = match permission.span.clone() {
         Span::Key(key) => (key, Bytes::new()),
-        // It has only the empty key, but etcd would read this end as none.
-        Span::Between { end, .. } if end == ZERO => Default::default(),
         Span::Between { start, end } => (start, end),
         Span::From(start) => (start.max(ZERO), ZERO),
     };
@@ -51,4 +49,11 @@ pub fn to_etcd(permission: &rights::Permission) -> Permission {
         key,
         range_end,
     }
+}
+
+/// A permission that has the same effect in etcd, which has no empty key. `None` if no other key is left.
+pub(crate) fn to_stored(permission: &rights::Permission) -> Option<Permission> {
+    let mut stored = to_etcd(permission);
+    stored.key = stored.key.max(ZERO);
+    permission.span.contains(&stored.key).then_some(stored)
 }

@@ -40,9 +40,13 @@ fn add_role(
 ) -> Result<()> {
     check_name(key, &name)?;
     changes.push(RightsChange::AddRole { role: name.clone() });
-    for given in permissions {
+    // etcd 3.4 stores permissions with an empty key or range. They allow nothing.
+    for given in permissions.into_iter().filter(|it| !it.key.is_empty()) {
         let permission = permission::from_etcd(given)
             .ok_or_else(|| damaged("a permission has an unknown type"))?;
+        if permission.span.is_empty() {
+            continue;
+        }
         // etcd may list one range twice, and both entries count.
         changes.push(RightsChange::AddKeys {
             role: name.clone(),
@@ -111,7 +115,10 @@ pub(crate) fn write(table: &RightsTable, out: &mut Writer<'_>) -> io::Result<()>
     let roles = table.roles.iter().map(|(name, permissions)| {
         let role = Role {
             name: name.clone(),
-            permissions: permissions.iter().map(permission::to_etcd).collect(),
+            permissions: permissions
+                .iter()
+                .filter_map(permission::to_stored)
+                .collect(),
         };
         (name.clone().into(), role.encode_to_vec())
     });

@@ -4,15 +4,16 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use kvd_api::rights::{PasswordHash, RightsChange};
+use kvd_api::rights::{Level, PasswordHash, Permission, RightsChange};
 use kvd_api::span::Span;
+use kvd_etcd_proto::AlarmRequest;
 use kvd_store::Store;
 use kvd_store::store::rebuild::{Rebuild, RebuildError, Room, Written};
 use prost::Message as _;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
-use crate::log::messages::{Entry, MemberChange, Record, Request};
+use crate::log::messages::{Entry, Inquiry, MemberChange, Record};
 use crate::{Database, Error, Export, Log, Result, Source};
 
 const ROOM: Room = Room {
@@ -145,6 +146,23 @@ fn revoked_user_is_left_out_and_named() {
 }
 
 #[test]
+fn range_from_the_empty_key_keeps_its_meaning_in_etcd() {
+    let first_key = |end: &'static str| {
+        let span = Span::Between {
+            start: Bytes::new(),
+            end: end.into(),
+        };
+        crate::permission::to_stored(&Permission {
+            span,
+            level: Level::Read,
+        })
+        .map(|it| it.key)
+    };
+    // etcd would read the second end as none.
+    assert_eq!([first_key("p"), first_key("\0")], [Some("\0".into()), None]);
+}
+
+#[test]
 fn short_memory_drops_past_revisions_but_refuses_data() {
     let mut rebuild = Rebuild::new(0, ROOM);
     for revision in 2..=1_000 {
@@ -168,7 +186,7 @@ fn short_memory_drops_past_revisions_but_refuses_data() {
                 ..ROOM
             }
         ),
-        Err(Error::Memory)
+        Err(Error::Memory(_))
     ));
 }
 
@@ -185,7 +203,7 @@ fn missing_change_after_the_compaction_is_noticed() {
     }
 }
 
-/// A founder, a learner, a write, and a login.
+/// A founder, a learner, a raised alarm, and a login.
 fn segment() -> Vec<u8> {
     let member = |kind, id| {
         (
@@ -196,10 +214,12 @@ fn segment() -> Vec<u8> {
     let request = |login| {
         (
             Entry::REQUEST,
-            Request {
-                header: Some(()),
+            Inquiry {
                 login,
-                ..Request::default()
+                alarm: Some(AlarmRequest {
+                    action: 1,
+                    ..Default::default()
+                }),
             }
             .encode_to_vec(),
         )

@@ -91,7 +91,7 @@ pub struct JoinArgs {
 /// `kvd restore`
 #[derive(Debug, clap::Args)]
 pub struct RestoreArgs {
-    /// The backup, made by `kvctl backup save` or by `[backup]` in a node's configuration.
+    /// The backup, made by `kvctl backup save`, by a node's `[backup]`, or by `etcdctl snapshot save`.
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
     /// New or empty directory for the keys and bundles of the new cluster.

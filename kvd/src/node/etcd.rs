@@ -4,7 +4,7 @@
 //! unless the settings allow more. A node that is started as etcd has a port for each URL instead.
 
 mod backend;
-mod foreign;
+pub(super) mod foreign;
 mod reception;
 mod thread;
 mod url;

@@ -1,6 +1,7 @@
 //! The messages in etcd's log and `.snap` files, with the fields that a scan needs.
 
 use bytes::Bytes;
+use kvd_etcd_proto::{AlarmAction, AlarmRequest};
 use prost::Message;
 
 #[derive(Message)]
@@ -47,6 +48,13 @@ pub(crate) struct Request {
     pub(crate) path: Bytes,
     #[prost(message, optional, tag = 100)]
     pub(crate) header: Option<()>,
+}
+
+/// The requests of version 3 that may leave the data as it is.
+#[derive(Message)]
+pub(crate) struct Inquiry {
+    #[prost(message, optional, tag = 10)]
+    pub(crate) alarm: Option<AlarmRequest>,
     #[prost(message, optional, tag = 1012)]
     pub(crate) login: Option<()>,
 }
@@ -108,8 +116,18 @@ impl Request {
         matches!(&self.method[..], b"PUT" | b"POST") && self.path.starts_with(b"/1")
     }
 
-    pub(super) fn may_change_data(&self) -> bool {
-        let is_v2 = self.header.is_none() && !self.method.is_empty();
-        !is_v2 && self.login.is_none()
+    pub(super) fn is_v2(&self) -> bool {
+        self.header.is_none() && !self.method.is_empty()
+    }
+}
+
+impl Inquiry {
+    /// `etcdctl endpoint health` lists the alarms.
+    pub(super) fn only_reads(&self) -> bool {
+        self.login.is_some()
+            || self
+                .alarm
+                .as_ref()
+                .is_some_and(|it| it.action == AlarmAction::Get as i32)
     }
 }

@@ -1,7 +1,6 @@
 //! The directory of `--data-dir`. It has the layout of a node's directory.
 
 use std::io::ErrorKind;
-use std::net::TcpListener;
 use std::os::unix::fs::MetadataExt as _;
 use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
@@ -94,13 +93,7 @@ impl Directory {
             .with_help("remove the variable, or use an empty directory"));
         }
         let _progress = report_progress("reading the data of etcd");
-        let takeover = Takeover::begin(layout, self.wal.clone(), config)?;
-        // A node that cannot serve must leave the directory to etcd.
-        for port in config.as_etcd.iter().flat_map(|it| &it.ports) {
-            TcpListener::bind(port.listen)
-                .map_err(|error| Failure::start(&format!("the port {}", port.listen), &error))?;
-        }
-        Ok(Some(takeover))
+        Takeover::begin(layout, self.wal.clone(), config).map(Some)
     }
 
     /// `None` if the path is too long for a socket, or the volume has none. etcd would start there.

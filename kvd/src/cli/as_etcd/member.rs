@@ -59,6 +59,11 @@ fn used(urls: &[Url]) -> &Url {
 
 fn check_cluster(given: &Given, dir: &Directory) -> Result<(), Failure> {
     let state = given.one_of("initial-cluster-state", &["new", "existing"])?;
+    if dir.has_etcd && given.list("initial-cluster").len() > 1 {
+        tracing::warn!(
+            "--initial-cluster is not used: the data of etcd decides who the members are"
+        );
+    }
     if dir.owner.is_some() || dir.has_etcd {
         return Ok(());
     }

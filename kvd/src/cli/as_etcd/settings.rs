@@ -8,6 +8,7 @@ use kvd_api::limits::CommandLimits;
 use kvd_api::nested::{LONG_LIST_MAX, VALUE_BYTES};
 use kvd_api::rights::password::BCRYPT_COSTS;
 use kvd_etcd::profile::{Profile, Retention};
+use kvd_store::store::rebuild::VALUE_BYTES_MAX;
 use raft_net::ClusterId;
 
 use super::directory::Directory;
@@ -20,9 +21,6 @@ use crate::config::{AsEtcd, Sources};
 use crate::exit::Failure;
 
 const KEY_BYTES: usize = CommandLimits::CEILING.key_bytes;
-
-/// An entry of the log must also hold the longest key, and its own headers.
-const REQUEST_BYTES_MAX: usize = raft_net::limits::CLIENT_FRAME_BYTES_MAX - KEY_BYTES - 4096;
 
 /// A `KVD_*` variable is refused for these settings, and for every setting in `[etcd]`.
 const DECIDED: [&str; 5] = [
@@ -93,7 +91,7 @@ fn profile(given: &Given, member: &Member) -> Result<Profile, Failure> {
         peer_address: member.address.clone(),
         client_urls: url::texts(&client_urls),
         txn_ops: limit(given, "max-txn-ops", LONG_LIST_MAX)?.unwrap_or(128),
-        request_bytes: limit(given, "max-request-bytes", REQUEST_BYTES_MAX)?.unwrap_or(VALUE_BYTES),
+        request_bytes: limit(given, "max-request-bytes", VALUE_BYTES_MAX)?.unwrap_or(VALUE_BYTES),
         notify_after: notify_after
             .filter(|it| !it.is_zero())
             .unwrap_or(Duration::from_secs(600))

@@ -20,7 +20,7 @@ use tokio::sync::{mpsc, watch};
 use super::{Signals, extension_us, has_valid_certificate, notify, report_progress};
 use crate::config::{Config, SelfStart};
 use crate::exit::{ExitCode, Failure};
-use crate::node::{WaitingPort, tell_waiting};
+use crate::node::{WaitingPort, check_etcd_ports, tell_waiting};
 use crate::offline::draft::{EmptyDir, Interrupted, Seed};
 use crate::offline::issuer::{Issuer, Placeholders};
 use crate::offline::restore::backup::Origin;
@@ -41,6 +41,10 @@ pub(super) async fn find_place(
     takeover: Option<&Arc<Takeover>>,
     signals: &mut Signals,
 ) -> Result<Option<(ClusterId, Option<WaitingPort>)>, Failure> {
+    // A node that cannot serve must leave the directory to etcd.
+    if let Some(given) = config.as_etcd.as_ref().filter(|it| it.takes_over) {
+        check_etcd_ports(given, config.access)?;
+    }
     let mut port = None;
     loop {
         match search(config, takeover, &mut port, signals).await {

@@ -45,18 +45,10 @@ impl ForeignFiles {
         access: Access,
         gate: Arc<Gate>,
     ) -> Result<ForeignFiles, Failure> {
-        let paths = Paths {
-            bare,
-            certificate: config.certificate.clone(),
-            client_ca: config.client_ca.clone(),
-            client_crl: config.client_crl.clone(),
-            access,
-        };
+        let paths = Paths::of(config, bare, access);
         // Taken before the files are read: files that change in between are loaded once more.
         let loaded = paths.stamps();
-        let foreign = paths.read();
-        let foreign = foreign.map_err(|(file, error)| Failure::from(error).in_file(file))?;
-        put_to_use(foreign, &gate);
+        put_to_use(paths.read_at_start()?, &gate);
         Ok(ForeignFiles {
             paths,
             loaded,
@@ -105,7 +97,45 @@ impl ForeignFiles {
     }
 }
 
+/// Checks that a node could open its ports for etcd's clients, and load their files.
+#[cfg(feature = "server")]
+pub(crate) fn check_etcd_ports(
+    given: &crate::config::AsEtcd,
+    access: Access,
+) -> Result<(), Failure> {
+    Paths::of(
+        &given.listener,
+        Foreign::exclusive(given.tls.clone()),
+        access,
+    )
+    .read_at_start()?;
+    let bind = |listen| {
+        super::bind(listen, 1).map_err(|it| Failure::start(&format!("etcd listener {listen}"), &it))
+    };
+    given
+        .ports
+        .iter()
+        .map(|it| bind(it.listen))
+        .collect::<Result<Vec<_>, _>>()
+        .map(drop)
+}
+
 impl Paths {
+    fn of(config: &EtcdConfig, bare: Foreign, access: Access) -> Paths {
+        Paths {
+            bare,
+            certificate: config.certificate.clone(),
+            client_ca: config.client_ca.clone(),
+            client_crl: config.client_crl.clone(),
+            access,
+        }
+    }
+
+    fn read_at_start(&self) -> Result<Foreign, Failure> {
+        self.read()
+            .map_err(|(file, error)| Failure::from(error).in_file(file))
+    }
+
     fn stamps(&self) -> Stamps {
         let own = self.certificate.iter().flat_map(|it| [&it.cert, &it.key]);
         let files = own.chain(&self.client_ca).chain(&self.client_crl);

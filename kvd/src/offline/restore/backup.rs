@@ -151,13 +151,13 @@ pub(crate) fn etcd_failure(file: &Path) -> impl FnOnce(Error) -> Failure {
                 ExitCode::DataDamaged,
                 "start from a whole file of `etcdctl snapshot save`, or copy the keys of a running etcd with `kvctl import --from-etcd`",
             ),
-            Error::Memory => (
+            Error::Memory(_) => (
                 ExitCode::Configuration,
                 "give the node more memory, also in KVD_LIMITS_MEMORY_BYTES if that is set; or delete keys in etcd, and run `etcdctl compact`",
             ),
             _ => (
                 ExitCode::Configuration,
-                "change that in etcd, run `etcdctl compact` with its present revision, and try again",
+                "change that in etcd, and try again; an old value goes only with `etcdctl compact`",
             ),
         };
         Failure::new(code, error).in_file(file).with_help(help)

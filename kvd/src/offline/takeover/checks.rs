@@ -13,7 +13,7 @@ use crate::offline::restore::PIECE_BYTES;
 use crate::offline::restore::backup::etcd_failure;
 
 const BY_SNAPSHOT: &str = "while etcd runs, stop its clients and run `etcdctl snapshot save FILE`; then run \
-    `etcdutl snapshot restore FILE --data-dir NEW`, and start kvd on NEW";
+    `etcdutl snapshot restore FILE --data-dir NEW` on one machine, and start kvd on NEW without --wal-dir";
 const BY_CLEAN_STOP: &str = "start etcd here once more, and stop it with SIGTERM while no client writes; \
     the last request to etcd 3.4 must be a put";
 
@@ -59,7 +59,7 @@ fn read_log(snap: &Path, wal: &Path) -> Result<Log, Failure> {
         let what = "the log of etcd is missing, so its database may lack writes";
         return Err(Failure::new(ExitCode::Configuration, what).in_file(wal).with_help(
             "name its directory with --wal-dir. To go on without it, run `etcdutl snapshot restore \
-             member/snap/db --skip-hash-check --data-dir NEW`, and start kvd on NEW",
+             member/snap/db --skip-hash-check --data-dir NEW`, and start kvd on NEW without --wal-dir",
         ));
     }
     tracing::info!(segments = segments.len(), "checking the log of etcd");

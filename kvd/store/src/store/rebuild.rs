@@ -17,6 +17,9 @@ use crate::record::{Numbers, Record};
 use crate::rights::Rights;
 use crate::transaction::{Changed, Undo};
 
+/// No node allows more: a request of 4 MiB must also hold the longest key, and its own headers.
+pub const VALUE_BYTES_MAX: usize = (4 << 20) - CommandLimits::CEILING.key_bytes - 4096;
+
 /// Takes changes in the order of their revisions.
 #[derive(Debug)]
 pub struct Rebuild {
@@ -54,7 +57,8 @@ pub struct Written<'a> {
 pub enum RebuildError {
     Inconsistent(String),
     Limit(String),
-    Memory,
+    /// The data exceeds this many bytes.
+    Memory(u64),
 }
 
 type Done = Result<(), RebuildError>;
@@ -230,19 +234,15 @@ impl Rebuild {
 
     fn check_memory(&self) -> Done {
         let fits = self.store.data_sizes().total() <= self.room.data;
-        fits.then_some(()).ok_or(RebuildError::Memory)
+        fits.then_some(())
+            .ok_or(RebuildError::Memory(self.room.data))
     }
 }
 
 fn check_sizes(revision: u64, Written { key, value, .. }: Written<'_>) -> Done {
-    let CommandLimits {
-        key_bytes,
-        value_bytes,
-        ..
-    } = CommandLimits::CEILING;
     for (part, bytes, limit) in [
-        ("name", key.len(), key_bytes),
-        ("value", value.len(), value_bytes),
+        ("name", key.len(), CommandLimits::CEILING.key_bytes),
+        ("value", value.len(), VALUE_BYTES_MAX),
     ] {
         if bytes > limit {
             return Err(RebuildError::Limit(format!(

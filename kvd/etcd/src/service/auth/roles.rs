@@ -31,6 +31,9 @@ pub(crate) async fn grant(
     request: AuthRoleGrantPermissionRequest,
 ) -> Result<Answer, Status> {
     let given = request.perm.ok_or(Error::PermissionNotGiven)?;
+    if given.key.is_empty() && call.shared.node.profile().is_some() {
+        return Err(Error::InvalidAuthManagement.into());
+    }
     let unknown = || Status::invalid_argument("kvd: unknown type of a permission");
     let (role, permission) = (request.name, from_etcd(given).ok_or_else(unknown)?);
     change(call, RightsChange::GrantKeys { role, permission }).await

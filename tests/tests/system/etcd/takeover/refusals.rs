@@ -58,6 +58,8 @@ fn directory_in_doubt_stays_unchanged() {
         let taken = TcpListener::bind(home.clients).unwrap();
         assert_refused(home, KVD, 71, "in use");
         drop(taken);
+        let tls = format!("{KVD} --listen-client-urls https://$CLIENTS --cert-file s --key-file s");
+        assert_refused(home, &tls, 78, "certificate");
         let roomy = format!("{ETCD} --max-request-bytes 9000000");
         session(
             home,
@@ -71,6 +73,12 @@ fn directory_in_doubt_stays_unchanged() {
             78,
             "more memory",
         );
+        session(
+            home,
+            &roomy,
+            "head -c 5000000 /dev/zero | ctl --max-request-bytes 9000000 put huge",
+        );
+        assert_refused(home, KVD, 78, "huge");
         session(
             home,
             ETCD,
@@ -126,5 +134,22 @@ fn keys_of_version_2_are_found_in_log_and_snap() {
             assert_refused(home, KVD, 78, "version 2");
             home.run("rm -r d").ok();
         }
+    });
+}
+
+#[test]
+fn permission_that_allows_nothing_in_etcd_allows_nothing_in_kvd() {
+    within(home_with("etcd-debian", "apt-get"), |home| {
+        let grant =
+            r#"curl -s $CLIENTS/v3/auth/role/grant -d '{"name":"r","perm":{"range_end":"AA=="}}'"#;
+        let script = format!("ctl user add root:r; ctl user add u:p; ctl role add r; ctl user grant-role u r; {grant}
+            ctl role grant-permission r read z b; ctl put a 1; ctl endpoint health");
+        session(home, "old $PORTS --data-dir d", &script);
+        let output = session(
+            home,
+            KVD,
+            &format!("{grant}; ctl auth enable; ! ctl --user u:p get a 2>&1"),
+        );
+        assert!(output.contains("permission denied"), "{output}");
     });
 }
