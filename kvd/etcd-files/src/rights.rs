@@ -40,13 +40,12 @@ fn add_role(
 ) -> Result<()> {
     check_name(key, &name)?;
     changes.push(RightsChange::AddRole { role: name.clone() });
-    // etcd 3.4 stores permissions with an empty key or range. They allow nothing.
-    for given in permissions.into_iter().filter(|it| !it.key.is_empty()) {
-        let permission = permission::from_etcd(given)
-            .ok_or_else(|| damaged("a permission has an unknown type"))?;
-        if permission.span.is_empty() {
-            continue;
-        }
+    // etcd stores permissions with an empty key or range, or an unknown type. They allow nothing.
+    let known = permissions
+        .into_iter()
+        .filter(|it| !it.key.is_empty())
+        .filter_map(permission::from_etcd);
+    for permission in known.filter(|it| !it.span.is_empty()) {
         // etcd may list one range twice, and both entries count.
         changes.push(RightsChange::AddKeys {
             role: name.clone(),

@@ -295,14 +295,14 @@ fn damage(mut file: Vec<u8>, random: &mut StdRng) -> Vec<u8> {
     file
 }
 
-/// `KVD_FUZZ_SECONDS` goes on with further seeds, and `KVD_FUZZ_FILE` names another small database.
+/// `KVD_TEST_FUZZ_SECONDS` goes on with further seeds, and `KVD_TEST_FUZZ_FILE` names another small database.
 #[test]
 fn damage_causes_no_panic_and_takes_bounded_memory() {
-    let whole = std::env::var("KVD_FUZZ_FILE")
+    let whole = std::env::var("KVD_TEST_FUZZ_FILE")
         .map_or_else(|_| export(&store(120)), |it| std::fs::read(it).unwrap());
     let end = Instant::now()
         + Duration::from_secs(
-            std::env::var("KVD_FUZZ_SECONDS").map_or(0, |it| it.parse().unwrap()),
+            std::env::var("KVD_TEST_FUZZ_SECONDS").map_or(0, |it| it.parse().unwrap()),
         );
     let (mut seeds, mut refused) = (0, 0);
     while seeds < 2_000 || Instant::now() < end {

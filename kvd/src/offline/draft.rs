@@ -8,6 +8,8 @@ use std::fs::{File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::mpsc::{self, SendError, SyncSender};
+use std::thread;
 
 use kvd_api::protocol::MemberAddress;
 use kvd_api::rights::Denials;
@@ -20,6 +22,7 @@ use kvd_core::storage::data_dir::{
 use kvd_core::storage::identity::{self, IdentityError, NewIdentity};
 use kvd_core::storage::revoked::Revoked;
 use kvd_core::storage::snapshots::SnapshotDirError;
+use kvd_store::SnapshotWriter;
 use raft_log::Binding;
 use raft_log::fs::OsFs;
 use raft_net::ClusterId;
@@ -36,6 +39,9 @@ use crate::exit::{ExitCode, Failure};
 pub(crate) const STAGING: &str = "draft.tmp";
 /// What a draft consists of.
 const PARTS: [&str; 4] = [LOG, SNAPSHOTS, REVOKED, IDENTITY];
+
+/// How much of a first state is encoded ahead of the disk.
+const AHEAD_BYTES: usize = 4 << 20;
 
 /// A locked data directory that has no data.
 pub(crate) struct EmptyDir {
@@ -268,10 +274,32 @@ fn install(
 ) -> Result<(), SnapshotDirError> {
     let index = state.store().applied_index();
     let mut snapshot = restore::receive(&OsFs, config, cluster, members, index)?.without_state();
-    for block in state.blocks(cluster, members) {
-        snapshot.write(&block)?;
+    let (sender, pieces) = mpsc::sync_channel(0);
+    thread::scope(|scope| {
+        // Encodes while the disk syncs, and frees the state while the file is read back.
+        scope.spawn(move || send_pieces(state.blocks(cluster, members), sender));
+        pieces
+            .into_iter()
+            .try_for_each(|piece: Vec<u8>| snapshot.write(&piece))?;
+        snapshot.store().map(drop)
+    })
+}
+
+fn send_pieces(
+    blocks: SnapshotWriter,
+    sender: SyncSender<Vec<u8>>,
+) -> Result<(), SendError<Vec<u8>>> {
+    let mut piece = Vec::new();
+    for block in blocks {
+        if piece.len() + block.len() > AHEAD_BYTES {
+            sender.send(std::mem::replace(
+                &mut piece,
+                Vec::with_capacity(AHEAD_BYTES),
+            ))?;
+        }
+        piece.extend_from_slice(&block);
     }
-    snapshot.store().map(drop)
+    sender.send(piece)
 }
 
 /// What a data directory holds. Fails if it has no data, but etcd has some there.

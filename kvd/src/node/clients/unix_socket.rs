@@ -112,6 +112,12 @@ pub(crate) fn tell_waiting(
 /// other one serves this node.
 fn bind(path: &Path) -> Result<UnixListener, Failure> {
     let bind = || {
+        if path
+            .symlink_metadata()
+            .is_ok_and(|it| it.is_file() && it.len() > 0)
+        {
+            return Err(std::io::Error::other("it is a file with content"));
+        }
         match std::fs::remove_file(path) {
             Err(error) if error.kind() == ErrorKind::NotFound => {}
             removed => removed?,

@@ -1,7 +1,7 @@
 //! The limits that a restored state needs. Limits are settings of nodes, so a backup has none.
 
-use kvd_api::command::{KeyRange, RangeQuery};
 use kvd_api::limits::CommandLimits;
+use kvd_api::span::Span;
 use kvd_store::Store;
 
 /// The longest key and the longest value of a state.
@@ -14,18 +14,15 @@ pub(crate) struct Longest {
 impl Longest {
     pub(crate) fn of(store: &Store) -> Longest {
         let mut longest = Longest::default();
-        let mut query = RangeQuery::new(KeyRange::All);
-        loop {
-            let mut page = store.query(&query);
-            for item in &page.items {
-                longest.key_bytes = longest.key_bytes.max(item.key.len() as u64);
-                longest.value_bytes = longest.value_bytes.max(item.value.len() as u64);
-            }
-            if !page.more {
-                return longest;
-            }
-            query.after = page.items.pop().map(|item| item.key);
+        let all = Span::From(Default::default());
+        let items = store
+            .visit_items(&all, store.revision())
+            .expect("the present revision is kept");
+        for item in items.flatten() {
+            longest.key_bytes = longest.key_bytes.max(item.key.len() as u64);
+            longest.value_bytes = longest.value_bytes.max(item.value.len() as u64);
         }
+        longest
     }
 
     /// The keys of `[limits]` that these limits set too low, each with a value that is enough.

@@ -47,3 +47,11 @@ fn refused_line_names_its_cause_and_makes_no_data() {
         );
     }
 }
+
+#[test]
+fn file_in_the_place_of_the_socket_is_kept() {
+    let home = EtcdHome::of_kvd();
+    home.run("echo text >f; KVD_NODE_SOCKET=f etcd $PORTS")
+        .expect_code(71);
+    assert_eq!(home.run("cat f").ok(), "text\n");
+}

@@ -140,8 +140,8 @@ fn keys_of_version_2_are_found_in_log_and_snap() {
 #[test]
 fn permission_that_allows_nothing_in_etcd_allows_nothing_in_kvd() {
     within(home_with("etcd-debian", "apt-get"), |home| {
-        let grant =
-            r#"curl -s $CLIENTS/v3/auth/role/grant -d '{"name":"r","perm":{"range_end":"AA=="}}'"#;
+        let grant = r#"curl -s $CLIENTS/v3/auth/role/grant -d '{"name":"r","perm":{"range_end":"AA=="}}'
+            curl -s $CLIENTS/v3/auth/role/grant -d '{"name":"r","perm":{"key":"YQ==","permType":7}}'"#;
         let script = format!("ctl user add root:r; ctl user add u:p; ctl role add r; ctl user grant-role u r; {grant}
             ctl role grant-permission r read z b; ctl put a 1; ctl endpoint health");
         session(home, "old $PORTS --data-dir d", &script);
