@@ -19,6 +19,13 @@ pub(crate) fn is_leaf(der: &[u8]) -> bool {
     parsed(der).is_some_and(|it| !it.is_ca() && !is_root(&it))
 }
 
+/// Whether a certificate is only for servers, or only for clients.
+pub(crate) fn lacks_purpose(der: &[u8]) -> bool {
+    parsed(der).is_some_and(|parsed| {
+        matches!(parsed.extended_key_usage(), Ok(Some(it)) if !it.value.server_auth || !it.value.client_auth)
+    })
+}
+
 fn is_root(certificate: &X509Certificate<'_>) -> bool {
     has_signed(certificate, certificate)
 }

@@ -229,8 +229,8 @@ pub(crate) fn server_identity(
         connection.close(close_code::DONE.into(), b"not the server that was expected");
         Err(ConnectError::BadServer { reason })
     };
-    match tls::peer_identity(connection) {
-        Ok((node @ Identity::Node { .. }, own)) if rule(credentials, &node, &own) => Ok(node),
+    match credentials.owner_of(&tls::peer_chain(connection)) {
+        Ok((node @ Identity::Node { .. }, own)) if rule(credentials, &node, own) => Ok(node),
         Ok((
             Identity::Node {
                 cluster: ClusterId::NONE,

@@ -13,6 +13,7 @@ use rustls::crypto::CryptoProvider;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 
 use crate::access::{Access, check_permissions};
+use crate::foreign::peers::Peers;
 use crate::identity::{Identity, IdentityError};
 use crate::pem;
 
@@ -110,6 +111,7 @@ pub struct Credentials {
     inner: Arc<Inner>,
     deny: Arc<DenyList>,
     pub(crate) knows_newcomers: bool,
+    pub(crate) peers: Option<Arc<Peers>>,
 }
 
 struct Inner {
@@ -170,6 +172,7 @@ impl Credentials {
             inner: Arc::new(inner),
             deny: Arc::default(),
             knows_newcomers: false,
+            peers: None,
         })
     }
 

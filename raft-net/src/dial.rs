@@ -25,6 +25,7 @@ use crate::client::client_endpoint;
 use crate::endpoint::Shared;
 use crate::error::HandshakeError;
 use crate::event::NetEvent;
+use crate::foreign::peers::hosts;
 use crate::handshake::close_code;
 use crate::limits::{DIAL_ANSWER_TIMEOUT, PATIENT_DIAL_EVERY, QUICK_LOOKUP, YOUNG_LINK};
 use crate::link;
@@ -250,9 +251,12 @@ pub(crate) async fn answers(shared: &Shared, peer: &Peer, address: &str) -> bool
     };
     match first_success(addresses, |_| false, look).await {
         Ok(connection) => {
-            // Any node passes the TLS handshake for a peer without a name.
-            let is_peer =
-                !peer.target().name.is_empty() || link::peer_id(shared, &connection) == Ok(peer.id);
+            // Any node passes the TLS handshake for a peer without a name, and for a foreign one.
+            let credentials = &shared.tls.load().credentials;
+            let is_named = !peer.target().name.is_empty() && credentials.peers.is_none();
+            let is_peer = is_named
+                || link::peer_id(shared, &connection) == Ok(peer.id)
+                    && hosts::is_for(credentials, &connection, address);
             close(&connection, close_code::DONE, "");
             is_peer
         }

@@ -74,6 +74,7 @@ pub(crate) struct Shared {
     pub(crate) clients: Clients,
     pub(crate) seen: SeenClients,
     pub(crate) lookups: Lookups,
+    askers: ArcSwap<BTreeSet<String>>,
     revoked: ArcSwap<RevokedClients>,
     judge: ArcSwap<Option<Judge>>,
     /// Counts reloads and revocations. Connections check the lists again when it changes.
@@ -91,6 +92,16 @@ impl Shared {
 
     pub(crate) fn peer(&self, id: u64) -> Option<Arc<Peer>> {
         self.peers().get(&id).cloned()
+    }
+
+    /// The addresses whose hosts may ask with an ordinary certificate.
+    pub(crate) fn askers(&self) -> Vec<String> {
+        let peers = Vec::from_iter(self.peers().values().cloned());
+        peers
+            .iter()
+            .map(|it| it.target().address)
+            .chain(self.askers.load().iter().cloned())
+            .collect()
     }
 
     pub(crate) fn has_peer_at(&self, address: SocketAddr) -> bool {
@@ -218,6 +229,7 @@ impl Endpoint {
             clients: Clients::new(options.clients_max, options.clients_per_identity_max),
             seen: SeenClients::default(),
             lookups: Lookups::default(),
+            askers: ArcSwap::default(),
             revoked: ArcSwap::default(),
             judge: ArcSwap::default(),
             reloads: watch::Sender::new(0),
@@ -285,6 +297,12 @@ impl Endpoint {
         if let Some(peer) = self.shared.peer(peer) {
             peer.set_hints(addresses);
         }
+    }
+
+    /// Lets the hosts of these addresses ask with an ordinary certificate, as those of peers may.
+    #[doc(hidden)]
+    pub fn set_askers(&self, addresses: BTreeSet<String>) {
+        self.shared.askers.store(addresses.into());
     }
 
     /// Whether the peer answers at this address (host and port) with its certificate. This makes no

@@ -21,6 +21,7 @@ use crate::tls::without_resumption;
 
 pub(crate) mod client;
 mod issuers;
+pub(crate) mod peers;
 pub(crate) mod revocation_lists;
 pub(crate) mod rules;
 pub(crate) mod verifier;

@@ -119,7 +119,9 @@ pub use error::{BindError, CloseReason, ConnectError, ReloadError, SendError, Tr
 pub use event::{Lane, NetEvent};
 pub use foreign::{Foreign, revocation_lists::RevocationList};
 #[doc(hidden)]
-pub use foreign::{client::ForeignClient, rules::PortRules, verifier::explain_handshake};
+pub use foreign::{
+    client::ForeignClient, peers::PeerTls, rules::PortRules, verifier::explain_handshake,
+};
 pub use handshake::{Admission, AdmitAll, Hello, HelloError, Refusal};
 pub use identity::{ANY_NODE_NAME, ClusterId, Identity, IdentityError, node_dns_name};
 pub use impair::{Impairment, Path};

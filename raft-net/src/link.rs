@@ -13,6 +13,7 @@ use crate::client::close_refused;
 use crate::endpoint::Shared;
 use crate::error::{CloseReason, HandshakeError};
 use crate::event::{Lane, NetEvent};
+use crate::foreign::peers::hosts;
 use crate::handshake::{Hello, Refusal, close_code};
 use crate::identity::{ClusterId, Identity};
 use crate::lane::stream_error;
@@ -82,7 +83,13 @@ pub(crate) async fn greet(
     sequence: u64,
 ) -> Result<Arc<Link>, HandshakeError> {
     let id = peer_id(shared, connection)?;
-    if id != peer.id {
+    if id != peer.id
+        || !hosts::is_for(
+            &shared.tls.load().credentials,
+            connection,
+            &peer.target().address,
+        )
+    {
         return Err(HandshakeError::Refused(Refusal::WrongIdentity));
     }
     let mut stream = HelloStream::new(connection.open_bi().await?);
@@ -106,6 +113,9 @@ pub(crate) async fn answer_greeting(
     let id = peer_id(shared, connection)?;
     let stranger = || HandshakeError::Refused(shared.admission.refuse_stranger(id));
     let peer = shared.peer(id).ok_or_else(stranger)?;
+    if !hosts::is_from(shared, connection, &[peer.target().address]).await {
+        return Err(HandshakeError::Refused(Refusal::WrongIdentity));
+    }
     let mut stream = HelloStream::new(connection.accept_bi().await?);
     let frame = stream.recv().await?;
     if frame == WHICH_LINK {

@@ -19,6 +19,7 @@ use crate::credentials::Credentials;
 use crate::endpoint::Shared;
 use crate::error::{CloseReason, ConnectError, HandshakeError};
 use crate::event::NetEvent;
+use crate::foreign::peers::hosts;
 use crate::handshake::close_code;
 use crate::identity::{ANY_NODE_NAME, ClusterId, Identity};
 use crate::limits::{LINGER, NEW_PORT_AFTER, QUESTION_BYTES_MAX, SLOW_LOOKUP};
@@ -111,9 +112,9 @@ pub(crate) async fn ask_each(
     let found = shared.lookups.resolve(address, SLOW_LOOKUP).await;
     let found = found.map_err(|reason| unusable(address, reason))?;
     let asking = JoinSet::from_iter(found.into_iter().map(|remote| {
-        let (shared, question) = (shared.clone(), question.clone());
+        let (shared, address, question) = (shared.clone(), address.to_owned(), question.clone());
         async move {
-            let answer = ask_from_any_port(&shared, &remote.to_string(), question, timeout).await;
+            let answer = ask_from_any_port(&shared, &address, remote, question, timeout).await;
             (remote, answer)
         }
     }));
@@ -123,16 +124,35 @@ pub(crate) async fn ask_each(
 async fn ask_from_any_port(
     shared: &Shared,
     address: &str,
+    remote: SocketAddr,
     question: Bytes,
     timeout: Duration,
 ) -> Result<Answer, ConnectError> {
+    let credentials = shared.tls.load().credentials.clone();
     let from_new_port = async {
         tokio::time::sleep(NEW_PORT_AFTER).await;
-        let credentials = shared.tls.load().credentials.clone();
-        ask(address, &credentials, question.clone(), timeout).await
+        let socket = |remote| client_endpoint(remote, QUESTION_BYTES_MAX);
+        ask_from(
+            socket,
+            vec![remote],
+            address,
+            &credentials,
+            question.clone(),
+            timeout,
+        )
+        .await
     };
+    let found = Vec::from_iter(can_send(shared.local_addr, remote).then_some(remote));
+    let from_own_port = ask_from(
+        |_| Ok(shared.quinn.clone()),
+        found,
+        address,
+        &credentials,
+        question.clone(),
+        timeout,
+    );
     tokio::select! {
-        answer = ask_as_endpoint(shared, address, question.clone(), timeout) => answer,
+        answer = from_own_port => answer,
         Ok(answer) = from_new_port => Ok(answer),
     }
 }
@@ -164,10 +184,10 @@ async fn ask_from(
         |_| true,
         |remote| {
             let (endpoint, config, question) = (socket(remote), config.clone(), question.clone());
-            let credentials = credentials.clone();
+            let (credentials, address) = (credentials.clone(), address.to_owned());
             async move {
                 let endpoint = endpoint.map_err(ConnectError::Socket)?;
-                ask_one(&endpoint, config, remote, &credentials, question).await
+                ask_one(&endpoint, config, &address, remote, &credentials, question).await
             }
         },
     );
@@ -183,6 +203,7 @@ async fn ask_from(
 async fn ask_one(
     endpoint: &quinn::Endpoint,
     config: quinn::ClientConfig,
+    address: &str,
     remote: SocketAddr,
     credentials: &Credentials,
     question: Bytes,
@@ -191,6 +212,11 @@ async fn ask_one(
     let connecting = connecting.map_err(|error| bad_server(&error))?;
     let connection = connecting.await.map_err(connect_error)?;
     let server = server_identity(&connection, credentials, Credentials::shares_questions)?;
+    if server != *credentials.identity() && !hosts::is_for(credentials, &connection, address) {
+        return Err(bad_server(&format!(
+            "its certificate is not valid for the host of {address}"
+        )));
+    }
     let Identity::Node { cluster, id, name } = server else {
         unreachable!("only a node is accepted as a server");
     };
@@ -240,6 +266,12 @@ pub(crate) async fn answer(
     let from = asker
         .node_id()
         .ok_or(HandshakeError::Refused(Refusal::WrongRole))?;
+    // A newcomer does not know the members, and must hear of each one.
+    if shared.hello.cluster != ClusterId::NONE
+        && !hosts::is_from(shared, connection, &shared.askers()).await
+    {
+        return Err(HandshakeError::Refused(Refusal::UnknownMember));
+    }
     let (mut send, mut recv) = connection.accept_bi().await?;
     let payload = match recv.read_to_end(QUESTION_BYTES_MAX).await {
         Ok(payload) => payload.into(),

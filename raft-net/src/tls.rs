@@ -12,14 +12,14 @@ use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use quinn::{AckFrequencyConfig, IdleTimeout, MtuDiscoveryConfig, TransportConfig, VarInt};
 use ring::{hkdf, hmac};
 use rustls::client::Resumption;
+use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ClientCertVerifierBuilder, NoServerSessionStorage, WebPkiClientVerifier};
-use rustls_pki_types::{CertificateDer, TrustAnchor, UnixTime};
+use rustls_pki_types::{CertificateDer, PrivateKeyDer, TrustAnchor, UnixTime};
 
 use crate::credentials::{Credentials, provider, verify_at};
 use crate::handshake::{Refusal, close_code};
 use crate::identity::{Identity, IdentityError};
 use crate::limits::{DIAL_INITIAL_RTT, STREAMS_PER_PEER};
-use crate::named::identity_of;
 use crate::options::{ClientOptions, EndpointOptions};
 use crate::peer::close;
 
@@ -112,8 +112,7 @@ impl Tls {
         chain: &[CertificateDer<'_>],
         rule: ClusterRule,
     ) -> Result<Identity, PeerError> {
-        let identity = identity_of(chain)?;
-        let certificate = &chain[0];
+        let (identity, certificate) = self.credentials.owner_of(chain)?;
         if !rule(&self.credentials, &identity, certificate) {
             return Err(PeerError::Refused(identity, Refusal::WrongCluster));
         }
@@ -146,14 +145,6 @@ impl PeerError {
     }
 }
 
-/// Owner and certificate of the other end of a connection, after the TLS handshake.
-pub(crate) fn peer_identity(
-    connection: &quinn::Connection,
-) -> Result<(Identity, CertificateDer<'static>), IdentityError> {
-    let certificate = peer_certificate(connection)?;
-    Ok((identity_of(&peer_chain(connection))?, certificate))
-}
-
 pub(crate) fn peer_certificate(
     connection: &quinn::Connection,
 ) -> Result<CertificateDer<'static>, IdentityError> {
@@ -182,21 +173,23 @@ pub(crate) fn negotiated_alpn(connection: &quinn::Connection) -> Option<Vec<u8>>
 
 /// The rustls configuration of an endpoint: all protocols, and client certificates are required.
 pub(crate) fn rustls_server(credentials: &Credentials) -> Result<rustls::ServerConfig, String> {
-    server_with(
-        credentials,
-        credentials.chain(),
-        client_verifier(credentials),
-    )
+    let verifier = match &credentials.peers {
+        Some(peers) => peers.clone(),
+        None => client_verifier(credentials)
+            .build()
+            .map_err(|error| error.to_string())?,
+    };
+    server_with(credentials.for_quic(), verifier)
 }
 
 /// The same for clients that may show no certificate. One that they show must be valid.
 pub(crate) fn rustls_server_for_anonymous(
     credentials: &Credentials,
 ) -> Result<rustls::ServerConfig, String> {
+    let verifier = client_verifier(credentials).allow_unauthenticated().build();
     server_with(
-        credentials,
-        credentials.issued_chain(),
-        client_verifier(credentials).allow_unauthenticated(),
+        (credentials.issued_chain(), credentials.key()),
+        verifier.map_err(|error| error.to_string())?,
     )
 }
 
@@ -205,16 +198,14 @@ fn client_verifier(credentials: &Credentials) -> ClientCertVerifierBuilder {
 }
 
 fn server_with(
-    credentials: &Credentials,
-    chain: Vec<CertificateDer<'static>>,
-    verifier: ClientCertVerifierBuilder,
+    (chain, key): (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>),
+    verifier: Arc<dyn ClientCertVerifier>,
 ) -> Result<rustls::ServerConfig, String> {
-    let verifier = verifier.build().map_err(|error| error.to_string())?;
     let mut config = rustls::ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&rustls::version::TLS13])
         .map_err(|error| error.to_string())?
         .with_client_cert_verifier(verifier)
-        .with_single_cert(chain, credentials.key())
+        .with_single_cert(chain, key)
         .map_err(|error| error.to_string())?;
     // The first one that the other side offers is chosen, and an asker offers the first two.
     config.alpn_protocols = [QUESTION_ALPN, PEER_ALPN, CLIENT_ALPN]
@@ -235,12 +226,16 @@ pub(crate) fn rustls_client(
     credentials: &Credentials,
     alpn: &[u8],
 ) -> Result<rustls::ClientConfig, String> {
+    let (chain, key) = credentials.for_quic();
     let mut config = rustls::ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&rustls::version::TLS13])
         .map_err(|error| error.to_string())?
         .with_root_certificates(credentials.roots())
-        .with_client_auth_cert(credentials.chain(), credentials.key())
+        .with_client_auth_cert(chain, key)
         .map_err(|error| error.to_string())?;
+    if let Some(peers) = &credentials.peers {
+        config.dangerous().set_certificate_verifier(peers.clone());
+    }
     config.alpn_protocols = vec![alpn.to_vec()];
     config.resumption = Resumption::disabled();
     config.enable_early_data = false;

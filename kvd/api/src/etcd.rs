@@ -61,6 +61,29 @@ pub enum EtcdChange {
     },
     /// Records how far an import has come.
     NoteImport(Box<Import>),
+    /// States how a member is shown. An empty field keeps its value.
+    Label {
+        /// The id of the member, which may be added later.
+        member: u64,
+        /// Its name and URLs.
+        label: Box<Label>,
+    },
+    /// Keeps the address of a member for a successor, once the member is removed.
+    Vacate {
+        /// The id of the member.
+        member: u64,
+    },
+}
+
+/// The name and the URLs of a member, as they were given. Snapshots contain it: never change it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Label {
+    /// Empty until the member has started.
+    pub name: String,
+    /// The URLs for peers.
+    pub peer_urls: Vec<String>,
+    /// The URLs for clients.
+    pub client_urls: Vec<String>,
 }
 
 /// What an import from etcd has copied. Snapshots contain it: never change it.

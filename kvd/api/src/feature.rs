@@ -100,6 +100,8 @@ features! {
     AS_ETCD = (8, 7, 7, 7);
     /// Passwords with a hash of bcrypt.
     BCRYPT = (8, 7, 7, 7);
+    /// Members keep the names and URLs that etcd's flags gave them.
+    ROSTER = (8, 7, 7, 7);
 }
 
 impl Feature {

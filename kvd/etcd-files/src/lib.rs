@@ -16,7 +16,7 @@ mod tests;
 pub use bolt::read::Source;
 pub use database::Database;
 pub use export::{Export, key_value};
-pub use log::Log;
+pub use log::{Founders, Log};
 
 /// Why a file of etcd cannot be used.
 #[derive(Debug, thiserror::Error)]

@@ -12,7 +12,9 @@ use bytes::Bytes;
 use prost::Message as _;
 use serde_json::Value;
 
-use self::messages::{Entry, Inquiry, Mark, MemberChange, Record, Request, SnapFile, Snapshot};
+use self::messages::{
+    Entry, Ids, Inquiry, Mark, MemberChange, Record, Request, SnapFile, Snapshot,
+};
 use crate::{Result, damaged, require};
 
 const RECORD_BYTES_MAX: u64 = 64 << 20;
@@ -33,6 +35,20 @@ pub struct Log {
     /// The index of the `.snap` file.
     snapped: u64,
     crc: Option<u32>,
+    own_id: u64,
+    /// The changes of members with which the log begins.
+    founding: Vec<MemberChange>,
+    /// The index of the last snapshot mark.
+    marked: u64,
+}
+
+/// The members that `etcdutl snapshot restore` was given.
+#[derive(Debug, Default)]
+pub struct Founders {
+    /// The name of the one that the directory is for.
+    pub own: String,
+    /// `NAME=URL`, as in `--initial-cluster`.
+    pub entries: Vec<String>,
 }
 
 impl Log {
@@ -75,10 +91,12 @@ impl Log {
                 Record::ENTRY => self.take_entry(Entry::decode(record.data)?)?,
                 Record::SNAPSHOT => {
                     let Mark { index } = Mark::decode(record.data)?;
+                    self.marked = index;
                     self.last_index = self.last_index.max(index);
                     self.last_change = self.last_change.max(index);
                 }
-                Record::IDS | Record::VOTE => {}
+                Record::IDS => self.own_id = Ids::decode(record.data)?.member,
+                Record::VOTE => {}
                 _ => return Err(damaged("a record has an unknown type")),
             }
         }
@@ -86,8 +104,30 @@ impl Log {
         require_zeros(segment)
     }
 
+    /// `None` unless a restore has made the directory, and no etcd has had a leader on it.
+    pub fn founders(&self) -> Option<Founders> {
+        if [self.last_index, self.marked] != [self.founding.len() as u64; 2] {
+            return None;
+        }
+        let mut founders = Founders::default();
+        for change in &self.founding {
+            let member: Value = serde_json::from_slice(&change.member).ok()?;
+            let name = member["name"].as_str()?;
+            for url in member["peerURLs"].as_array()? {
+                founders.entries.push(format!("{name}={}", url.as_str()?));
+            }
+            if change.id == self.own_id {
+                name.clone_into(&mut founders.own);
+            }
+        }
+        Some(founders)
+    }
+
     fn take_entry(&mut self, Entry { kind, index, data }: Entry) -> Result<()> {
         self.last_index = index;
+        if kind == Entry::MEMBER_CHANGE && index == self.founding.len() as u64 + 1 {
+            self.founding.push(MemberChange::decode(data.clone())?);
+        }
         if index <= self.snapped {
             return Ok(());
         }
@@ -99,16 +139,11 @@ impl Log {
                 !request.is_v2() && !Inquiry::decode(data)?.only_reads()
             }
             Entry::MEMBER_CHANGE => {
-                match MemberChange::decode(data)? {
-                    MemberChange {
-                        kind: MemberChange::REMOVE,
-                        id,
-                    } => self.members.remove(&id),
-                    MemberChange {
-                        kind: MemberChange::UPDATE,
-                        ..
-                    } => false,
-                    MemberChange { id, .. } => self.members.insert(id),
+                let change = MemberChange::decode(data)?;
+                match change.kind {
+                    MemberChange::REMOVE => self.members.remove(&change.id),
+                    MemberChange::UPDATE => false,
+                    _ => self.members.insert(change.id),
                 };
                 // The first entry only names the first founder.
                 index > 1

@@ -208,7 +208,12 @@ fn segment() -> Vec<u8> {
     let member = |kind, id| {
         (
             Entry::MEMBER_CHANGE,
-            MemberChange { kind, id }.encode_to_vec(),
+            MemberChange {
+                kind,
+                id,
+                member: Bytes::new(),
+            }
+            .encode_to_vec(),
         )
     };
     let request = |login| {

@@ -10,10 +10,10 @@ use kvd_api::auth::{ANONYMOUS_ADMIN, Principal, Role};
 pub struct Profile {
     /// The name of this member as it was given.
     pub name: String,
-    /// Its URLs for peers. They are shown while the member has `peer_address`.
+    /// Its URLs for peers.
     pub peer_urls: Vec<String>,
-    /// The `HOST:PORT` that was derived from them.
-    pub peer_address: String,
+    /// Whether peers use `https`.
+    pub has_peer_tls: bool,
     /// Its URLs for clients.
     pub client_urls: Vec<String>,
     /// The longest list of a transaction.
@@ -26,7 +26,7 @@ pub struct Profile {
     pub retention: Option<Retention>,
     /// Whether the common name of a certificate is a user.
     pub names_users: bool,
-    /// Whether each use of a token begins its lifetime again, and a restart ends it.
+    /// Whether each use of a token begins its lifetime again.
     pub has_simple_tokens: bool,
     /// The cost of bcrypt for new passwords.
     pub bcrypt_cost: u32,

@@ -5,8 +5,9 @@ pub(crate) mod compaction;
 use std::time::{Duration, Instant};
 
 use kvd_api::command::Command;
-use kvd_api::etcd::EtcdChange;
+use kvd_api::etcd::{EtcdChange, Label};
 use kvd_api::rights::{ROOT, RightsChange};
+use kvd_store::Store;
 use tokio::sync::watch;
 use tonic::Status;
 
@@ -73,6 +74,14 @@ async fn prepare(shared: &Shared) -> Result<(), Status> {
     if view.store.revision() == 0 {
         return Err(Status::unavailable("the store has no revision"));
     }
+    // A later label must not keep a full node from serving, so it is left to `publish`.
+    if view
+        .store
+        .label(shared.node.standing().member)
+        .is_none_or(|it| it.name.is_empty())
+    {
+        publish_label(shared, &view.store).await?;
+    }
     let Some(password) = shared
         .node
         .profile()
@@ -123,6 +132,7 @@ async fn publish(shared: &Shared, url: &str) -> Result<(), Status> {
     let member = shared.node.standing().member;
     let view = shared.linearizable.next().await;
     let view = view.map_err(refusals::of_refusal)?;
+    publish_label(shared, &view.store).await?;
     if view.store.etcd().and_then(|table| table.url(member)) == Some(url) {
         return Ok(());
     }
@@ -131,6 +141,34 @@ async fn publish(shared: &Shared, url: &str) -> Result<(), Status> {
     let command = EtcdChange::Publish { member, url }.into();
     let writer = shared.own_writer();
     writer.write(&command, WRITE_TIMEOUT_MS).await.map(drop)
+}
+
+/// As in etcd, name and client URLs follow the flags, and peer URLs stay.
+async fn publish_label(shared: &Shared, store: &Store) -> Result<(), Status> {
+    let (Some(given), member) = (shared.node.profile(), shared.node.standing().member) else {
+        return Ok(());
+    };
+    let peer_urls = match store.label(member) {
+        Some(old) if (&old.name, &old.client_urls) == (&given.name, &given.client_urls) => {
+            return Ok(());
+        }
+        Some(_) => Vec::new(),
+        None => given.peer_urls.clone(),
+    };
+    let label = Label {
+        name: given.name.clone(),
+        peer_urls,
+        client_urls: given.client_urls.clone(),
+    }
+    .into();
+    shared
+        .own_writer()
+        .write(
+            &EtcdChange::Label { member, label }.into(),
+            WRITE_TIMEOUT_MS,
+        )
+        .await
+        .map(drop)
 }
 
 /// Keeps [`Shared::is_cut_off`] and [`Shared::is_drained`] up to date. It never returns.

@@ -6,6 +6,7 @@ mod bitnami;
 mod config_file;
 mod directory;
 mod flags;
+mod force;
 mod given;
 mod log;
 mod member;
@@ -89,14 +90,16 @@ fn run(given: &Given, logging: &Logging, allocator: Allocator) -> Result<(), Fai
     handle_unreadable_pages()?;
     tracing::info!(version = env!("KVD_VERSION"), "kvd starts as etcd");
     given.log_notes();
-    let dir = Directory::look(given)?;
+    let mut dir = Directory::look(given)?;
     let (sources, as_etcd) = settings::translate(given, &dir)?;
     let loaded = Config::load_as(&sources, Some(&as_etcd.into()))
         .map_err(|error| explain(&error, logging))?;
     for warning in &loaded.warnings {
         logging.say(Level::WARN, warning);
     }
-    let takeover = dir.claim(&loaded.config)?.map(Arc::new);
+    let takeover = dir.take_over(&loaded.config)?.map(Arc::new);
+    force::follow(given, &dir, &loaded.config)?;
+    service::peer_port::answer(loaded.config.node.listen);
     if service::run(
         sources,
         loaded,

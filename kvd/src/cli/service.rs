@@ -3,6 +3,7 @@
 mod control;
 mod newcomer;
 mod orphans;
+pub(super) mod peer_port;
 
 use std::fs::DirEntry;
 use std::io;

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use kvd_etcd::profile::{Profile, Scope};
 use raft_net::PortRules;
 
-use super::EtcdConfig;
+use super::{EtcdConfig, Trust};
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct AsEtcd {
@@ -17,6 +17,10 @@ pub(crate) struct AsEtcd {
     pub(crate) profile: Profile,
     /// Whether the node starts from the data of an etcd in its directory.
     pub(crate) takes_over: bool,
+    /// The trust without a shared secret.
+    pub(crate) trust: Trust,
+    /// The token that all founders must have. `None` if the node must not found a cluster.
+    pub(crate) founding_token: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

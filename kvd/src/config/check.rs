@@ -20,7 +20,7 @@ use super::problem::{Origin, Problem};
 use super::unit::{format_bytes, format_duration, parse_bytes, parse_duration};
 use super::{
     AsEtcd, BackupConfig, ClusterConfig, Config, HttpConfig, LimitsConfig, LogConfig, NodeConfig,
-    RaftConfig, SnapshotConfig, TlsConfig, Trust,
+    RaftConfig, SnapshotConfig, TlsConfig,
 };
 use kvd_core::budget::BUDGET_BYTES_MIN;
 use kvd_core::tick::TICK_MS;
@@ -97,7 +97,7 @@ pub(crate) fn understand(
     let self_start = reader.self_start(
         cluster.as_ref()?,
         node.as_ref()?,
-        as_etcd.map(|_| Trust::Nobody),
+        as_etcd.map(|it| it.trust.clone()),
     );
     let mut config = Config {
         self_start: self_start?,

@@ -29,8 +29,10 @@ pub enum Trust {
     Secret(PathBuf),
     /// The directory with certificates of the user's CA.
     Mounted(PathBuf),
-    /// A secret that never leaves this process, so no other one can connect.
-    Nobody,
+    /// The certificates of etcd's flags for peers. They admit no client.
+    Hosts(Box<raft_net::PeerTls>),
+    /// Peers are not authenticated, as in etcd without TLS. No client is admitted.
+    Anybody,
 }
 
 fn is_chosen(settings: &Settings) -> bool {

@@ -84,7 +84,7 @@ impl Links {
             gate: Gate::new(IdentityFile::new(identity, reports, knocker), refusals),
             knocks,
             questions: Questions::new(),
-            newcomers: Newcomers::new(),
+            newcomers: Newcomers::new(config.as_etcd.is_some()),
             other_cluster: OtherCluster::default(),
             addresses,
             probes: Probes::new(),

@@ -77,9 +77,9 @@ pub(super) struct Logins(Arc<Inner>);
 struct Inner {
     connector: Connector,
     gate: Arc<Gate>,
-    /// What tokens are bound to: the id of the cluster. For etcd's simple tokens it is a random number,
-    /// so that they end with this process, and when auth is turned off.
+    /// See [`Logins::set_realm`].
     realm: AtomicU32,
+    cluster: u32,
     has_simple_tokens: bool,
     /// `None`: new passwords get PBKDF2.
     bcrypt_cost: Option<u32>,
@@ -111,14 +111,11 @@ impl Logins {
             .as_etcd
             .as_ref()
             .is_some_and(|it| it.profile.has_simple_tokens);
-        Logins(Arc::new(Inner {
+        let logins = Logins(Arc::new(Inner {
             connector,
             gate,
-            realm: AtomicU32::new(if has_simple_tokens {
-                rand::random()
-            } else {
-                cluster
-            }),
+            realm: AtomicU32::new(cluster),
+            cluster,
             has_simple_tokens,
             bcrypt_cost: config.as_etcd.as_ref().map(|it| it.profile.bcrypt_cost),
             token_lifetime: config.token_lifetime,
@@ -128,15 +125,31 @@ impl Logins {
             known: Arc::new(KnownPasswords::new()),
             uses: Default::default(),
             failures: FailureLog::default(),
-        }))
+        }));
+        logins.set_realm(store);
+        logins
+    }
+
+    /// Tokens are bound to the cluster. etcd's simple tokens also end when auth is turned off, and when
+    /// their lifetime changes.
+    fn set_realm(&self, store: &Store) {
+        if self.0.has_simple_tokens {
+            let parts = [
+                self.0.cluster.into(),
+                store.auth_pauses(),
+                self.token_lifetime_ms(),
+            ]
+            .map(u64::to_le_bytes);
+            self.0
+                .realm
+                .store(command_crc(parts.as_flattened()), Relaxed);
+        }
     }
 
     /// The loop calls this before the answers of a turn leave.
     pub(super) fn post(&self, store: &Store) {
         if !std::ptr::eq(&**self.0.posted.borrow(), store.rights()) {
-            if self.0.has_simple_tokens && !store.rights().table().is_enabled {
-                self.0.realm.store(rand::random(), Relaxed);
-            }
+            self.set_realm(store);
             self.0.posted.send_replace(store.shared_rights());
         }
     }

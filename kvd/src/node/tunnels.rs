@@ -161,9 +161,18 @@ impl Tunnels {
     /// Serves the client of a peer, for as long as this node does not deny it either.
     fn serve(&self, clients: &mut Clients, pipe: Pipe, principal: Principal) {
         let trail = clients.audit.trail("tunnel", None, None);
-        if let Err(why) = self.gate.admit(principal.borrowed()) {
-            trail.refused(Some(&principal), &why.to_string());
-            tokio::spawn(pipe.deny(why.to_string()));
+        let admitted = match self.gate.endpoint.credentials().authenticates_peers() {
+            true => self
+                .gate
+                .admit(principal.borrowed())
+                .map_err(|why| why.to_string()),
+            false => {
+                Err("peers are not authenticated; use the admin socket of that member".to_owned())
+            }
+        };
+        if let Err(why) = admitted {
+            trail.refused(Some(&principal), &why);
+            tokio::spawn(pipe.deny(why));
             return;
         }
         let visitor = Visitor {

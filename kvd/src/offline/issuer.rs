@@ -18,7 +18,7 @@ const MOUNTED: [&str; 3] = ["ca.crt", "tls.crt", "tls.key"];
 const PLACEHOLDER: &str = "a line has characters outside hex and base64, so it may be a \
     placeholder or be in quotes; `openssl rand -hex 32` prints a secret";
 
-/// The secret of [`Trust::Nobody`].
+/// Signs for nodes that are started as etcd. It never leaves this process, so no client is from its CA.
 static OWN_SECRET: LazyLock<String> = LazyLock::new(SharedSecret::generate);
 
 /// Which secrets may have characters outside hex and base64.
@@ -91,7 +91,8 @@ impl Issuer {
     pub(crate) fn path(&self) -> &Path {
         match &self.trust {
             Trust::Secret(path) | Trust::Mounted(path) => path,
-            Trust::Nobody => Path::new("a secret in memory"),
+            Trust::Hosts(tls) => &tls.certificate,
+            Trust::Anybody => Path::new("a secret in memory"),
         }
     }
 
@@ -100,7 +101,12 @@ impl Issuer {
         match &self.trust {
             Trust::Secret(file) => vec![file.clone()],
             Trust::Mounted(dir) => MOUNTED.map(|name| dir.join(name)).into(),
-            Trust::Nobody => Vec::new(),
+            Trust::Hosts(tls) => [&tls.ca, &tls.certificate, &tls.key]
+                .into_iter()
+                .chain(&tls.revoked)
+                .cloned()
+                .collect(),
+            Trust::Anybody => Vec::new(),
         }
     }
 
@@ -123,6 +129,12 @@ impl Issuer {
                 .credentials(&self.node, &self.key, SharedSecret::validity(), &self.hosts)
                 .map_err(|error| unusable(error.to_string()))
         };
+        let own = || {
+            sign(
+                SharedSecret::parse(OWN_SECRET.as_bytes(), self.node.cluster())
+                    .map_err(unusable)?,
+            )
+        };
         let issued = match &self.trust {
             Trust::Secret(_) if self.lacks_secret() => Err(CredentialError::Malformed {
                 what: "cluster.secret_file",
@@ -135,10 +147,8 @@ impl Issuer {
                 }
                 sign(secret)
             }
-            Trust::Nobody => sign(
-                SharedSecret::parse(OWN_SECRET.as_bytes(), self.node.cluster())
-                    .map_err(unusable)?,
-            ),
+            Trust::Hosts(tls) => own()?.with_foreign_peers(Some(tls)),
+            Trust::Anybody => own()?.with_foreign_peers(None),
             Trust::Mounted(dir) => {
                 let [ca, certificate, key] = MOUNTED.map(|name| dir.join(name));
                 Credentials::load_as(
@@ -172,7 +182,8 @@ impl Issuer {
                 "give it mode 0600, or mode 0440 with node.access = \"group\"; on a share without \
                  Unix modes, set node.access = \"any\""
             }
-            (_, Trust::Nobody) => return error.into(),
+            (_, Trust::Anybody) => return error.into(),
+            (_, Trust::Hosts(_)) => "check the flags that begin with --peer",
             (_, Trust::Secret(_)) => {
                 "`kvd secret FILE` makes a secret; all nodes need the same one"
             }

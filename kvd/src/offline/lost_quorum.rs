@@ -39,6 +39,7 @@ use self::answers::{Answers, Obstacle, Reply};
 use self::ask::Inquiry;
 use self::directory::Directory;
 use self::examine::{Examined, examine};
+use crate::config::Config;
 use crate::exit::{ExitCode, Failure};
 
 /// The surviving directories after they were read. Their nodes cannot start as long as this is
@@ -182,6 +183,18 @@ pub fn plan_with(
     dirs: &[PathBuf],
     machines: &Machines,
     config: Option<&Path>,
+) -> Result<Survivors, Failure> {
+    plan_for(
+        dirs,
+        machines,
+        config.map(ask::read_config).transpose()?.as_ref(),
+    )
+}
+
+pub(crate) fn plan_for(
+    dirs: &[PathBuf],
+    machines: &Machines,
+    config: Option<&Config>,
 ) -> Result<Survivors, Failure> {
     let mut found: Vec<Directory> = Vec::new();
     for dir in dirs {

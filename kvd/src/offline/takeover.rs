@@ -7,17 +7,19 @@ mod checks;
 pub(crate) mod layout;
 
 use std::fs::{File, TryLockError};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use kvd_core::budget::mebibytes;
-use kvd_etcd_files::Database;
+use kvd_etcd_files::{Database, Founders};
 use kvd_store::Store;
 use kvd_store::store::rebuild::Room;
 use parking_lot::Mutex;
+use ring::digest::{Context, SHA256};
 
 pub(crate) use self::checks::files;
 use self::layout::Layout;
+use super::restore::FirstState;
 use super::restore::backup::{check_limits, etcd_failure, room};
 use crate::config::Config;
 use crate::exit::{ExitCode, Failure};
@@ -26,6 +28,9 @@ const PROGRESS_PAUSE: Duration = Duration::from_secs(2);
 
 pub(crate) struct Takeover {
     layout: Layout,
+    founders: Option<Founders>,
+    /// What the founders compare.
+    pub(crate) description: String,
     room: Room,
     /// The database, with the lock that keeps etcd from starting. `None` once etcd is locked out.
     lock: Mutex<Option<File>>,
@@ -33,27 +38,62 @@ pub(crate) struct Takeover {
     store: Mutex<Option<Store>>,
 }
 
+/// A directory whose database has all data.
+pub(crate) struct Checked {
+    layout: Layout,
+    lock: Option<File>,
+    /// `None` for a single member.
+    pub(crate) founders: Option<Founders>,
+}
+
+impl Checked {
+    /// Changes nothing. `wal` is the directory of etcd's log.
+    pub(crate) fn new(layout: Layout, wal: &Path) -> Result<Checked, Failure> {
+        if layout.is_half_taken() {
+            return Ok(Checked {
+                founders: layout.founders()?,
+                layout,
+                lock: None,
+            });
+        }
+        let file = lock(&layout.database())?;
+        let founders = checks::require_whole(&file, &layout.database(), wal)?;
+        Ok(Checked {
+            layout,
+            lock: Some(file),
+            founders,
+        })
+    }
+}
+
 impl Takeover {
-    /// Checks and reads the directory. It changes nothing. `wal` is the directory of etcd's log.
+    /// Reads the data. It changes nothing.
     pub(crate) fn begin(
-        layout: Layout,
-        wal: PathBuf,
+        Checked {
+            layout,
+            lock,
+            founders,
+        }: Checked,
         config: &Config,
     ) -> Result<Takeover, Failure> {
         let mut takeover = Takeover {
             layout,
+            founders,
+            description: String::new(),
             room: room(config),
-            lock: Mutex::default(),
+            lock: lock.into(),
             store: Mutex::default(),
         };
-        if !takeover.layout.is_half_taken() {
-            let path = takeover.layout.database();
-            let file = lock(&path)?;
-            checks::require_whole(&file, &path, &wal)?;
-            takeover.lock = Mutex::new(Some(file));
-        }
         let store = takeover.store()?;
         check_limits(&store, config, &takeover.layout.database())?;
+        takeover.description = format!(
+            "revisions {} to {} of etcd",
+            store.oldest_change(),
+            store.revision()
+        );
+        if takeover.founders.is_some() {
+            takeover.description += &format!(", hash {}", digest(&store));
+        }
         takeover.store = Mutex::new(Some(store));
         Ok(takeover)
     }
@@ -97,7 +137,7 @@ impl Takeover {
 
     /// Locks etcd out for good. The directory must have a draft with its data.
     pub(crate) fn finish(&self) -> Result<(), Failure> {
-        let kept = self.layout.move_aside()?;
+        let kept = self.layout.move_aside(self.founders.as_ref())?;
         tracing::info!(
             "etcd is locked out; its files are in {kept:?}, and may be deleted once this node is ready"
         );
@@ -106,6 +146,18 @@ impl Takeover {
         *self.store.lock() = None;
         Ok(())
     }
+}
+
+/// Covers the whole state, unlike [`Store::state_hash`].
+fn digest(store: &Store) -> String {
+    let mut digest = Context::new(&SHA256);
+    FirstState(store.clone())
+        .blocks(0, &[])
+        .for_each(|block| digest.update(&block));
+    digest.finish().as_ref()[..16]
+        .iter()
+        .map(|it| format!("{it:02x}"))
+        .collect()
 }
 
 fn open(path: &Path) -> Result<File, Failure> {

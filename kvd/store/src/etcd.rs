@@ -16,6 +16,7 @@ use crate::history::History;
 use crate::store::Store;
 
 pub(crate) mod notes;
+pub(crate) mod roster;
 
 /// Client URLs, alarms and the last compaction. Snapshots contain it: never change this type, but
 /// add a new one.
@@ -65,6 +66,7 @@ impl Store {
 
     /// Removes what refers to the members of a cluster that has ended.
     pub(crate) fn forget_etcd_members(&mut self) {
+        self.forget_vacancies();
         if let Some(table) = self.etcd.as_mut().map(Arc::make_mut) {
             table.urls.clear();
             table.alarms.clear();
@@ -92,6 +94,11 @@ impl Store {
             }
             EtcdChange::NoteImport(import) => {
                 self.note_import(*import);
+                Ok(())
+            }
+            EtcdChange::Label { member, label } => self.set_label(member, *label),
+            EtcdChange::Vacate { member } => {
+                self.vacate(member);
                 Ok(())
             }
             _ => crate::unknown_variant(),

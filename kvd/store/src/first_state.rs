@@ -25,6 +25,7 @@ impl Store {
         self.sessions = SessionTable::default();
         self.members = MemberTable::default();
         self.forget_etcd_members();
+        self.roster = None;
         self.forget_issued();
         self.agreed = None;
         self

@@ -9,7 +9,7 @@
 //!                       Past..., Changes..., LeasedData..., End
 //!            version 5: as version 4, with Etcd, Clock, Rights and LeaseOwners... after Changes
 //!            version 6: as version 5, with Notes, Guard, Authors... and MarkedData... for LeasedData...
-//!            version 7: as version 6, with Version8 after Guard
+//!            version 7: as version 6, with Version8 and Roster after Guard
 //! ```
 //!
 //! All numbers are little-endian, and contents are postcard. Blocks are numbered from 0, so a lost,
@@ -111,6 +111,8 @@ enum BlockKind {
     Notes = 19,
     /// The index of the entry that began command version 8.
     Version8 = 20,
+    /// The labels of members that are started as etcd.
+    Roster = 21,
 }
 
 impl BlockKind {
@@ -136,6 +138,7 @@ impl BlockKind {
             BlockKind::MarkedData,
             BlockKind::Notes,
             BlockKind::Version8,
+            BlockKind::Roster,
         ]
         .into_iter()
         .find(|&kind| kind as u32 == number)
@@ -159,9 +162,10 @@ impl BlockKind {
             BlockKind::Notes => 12,
             BlockKind::Guard => 13,
             BlockKind::Version8 => 14,
-            BlockKind::Authors => 15,
-            BlockKind::Data | BlockKind::LeasedData | BlockKind::MarkedData => 16,
-            BlockKind::End => 17,
+            BlockKind::Roster => 15,
+            BlockKind::Authors => 16,
+            BlockKind::Data | BlockKind::LeasedData | BlockKind::MarkedData => 17,
+            BlockKind::End => 18,
         }
     }
 
@@ -186,6 +190,7 @@ impl BlockKind {
                 Feature::GUARD.snapshot
             }
             BlockKind::Version8 => Feature::VERSION_8.snapshot,
+            BlockKind::Roster => Feature::ROSTER.snapshot,
         }
     }
 }

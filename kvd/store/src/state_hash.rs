@@ -91,6 +91,9 @@ impl Store {
         if let Some(offset_ms) = self.clock_offset_ms {
             hasher.word(offset_ms.cast_unsigned());
         }
+        if let Some(roster) = self.roster.as_deref() {
+            hasher.bytes(&codec::extend(Vec::new(), roster));
+        }
         if let Some(index) = self.version_8_since {
             hasher.word(index);
         }

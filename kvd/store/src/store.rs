@@ -32,6 +32,7 @@ use super::rights::Rights;
 use super::session::{Decision, SessionTable};
 use super::transaction::{self, Undo};
 use crate::etcd::notes::Notes;
+use crate::etcd::roster::Roster;
 use crate::machine::{Checks, Context, Machines};
 use crate::mark::Authors;
 
@@ -235,6 +236,7 @@ pub struct Store {
     pub(super) clock_offset_ms: Option<i64>,
     pub(super) authors: Authors,
     pub(super) notes: Option<Arc<Notes>>,
+    pub(super) roster: Option<Arc<Roster>>,
     /// The index of the first [`Command::BeginVersion8`].
     pub(super) version_8_since: Option<u64>,
     /// The size of all keys and values. It follows from the data.
@@ -271,6 +273,7 @@ impl Store {
             clock_offset_ms: None,
             authors: Authors::default(),
             notes: None,
+            roster: None,
             version_8_since: None,
             data_bytes: 0,
             agreed: None,
@@ -407,6 +410,7 @@ impl Store {
         }
         if let Command::Members(update) = &command {
             self.members.apply(index, update)?;
+            self.trim_roster();
         }
         if let Command::StateHash(agreed) = &command {
             self.agreed = Some(*agreed);
@@ -713,6 +717,7 @@ impl Store {
     pub fn feature(&self) -> Feature {
         let parts = [
             (Feature::VERSION_8, self.has_begun_version_8()),
+            (Feature::ROSTER, self.roster.is_some()),
             (Feature::BCRYPT, self.rights.has_bcrypt),
             (Feature::GUARD, self.is_guarded()),
             (Feature::NOTES, self.notes.is_some()),
@@ -751,6 +756,8 @@ impl Store {
     pub fn view_for_backup(&self) -> Store {
         Store {
             version_8_since: None,
+            // A restored cluster has other members.
+            roster: None,
             ..self.clone()
         }
     }

@@ -49,15 +49,18 @@ impl PortRules {
     }
 
     pub(super) fn allows(&self, client: &CertificateDer<'_>) -> bool {
-        let is_valid_for = |host: &String| {
-            let name = ServerName::try_from(host.trim_matches(['[', ']'])).ok()?;
-            let certificate = webpki::EndEntityCert::try_from(client).ok()?;
-            certificate.verify_is_valid_for_subject_name(&name).ok()
-        };
         self.client_hosts.is_empty()
             || self
                 .client_hosts
                 .iter()
-                .any(|it| is_valid_for(it).is_some())
+                .any(|host| is_valid_for(client, host))
     }
+}
+
+pub(super) fn is_valid_for(certificate: &CertificateDer<'_>, host: &str) -> bool {
+    let name = ServerName::try_from(host.trim_matches(['[', ']']).trim_end_matches('.')).ok();
+    let parsed = webpki::EndEntityCert::try_from(certificate).ok();
+    parsed
+        .zip(name)
+        .is_some_and(|(it, name)| it.verify_is_valid_for_subject_name(&name).is_ok())
 }

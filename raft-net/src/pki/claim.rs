@@ -4,9 +4,9 @@ use std::path::Path;
 
 use rustls_pki_types::CertificateDer;
 
-use super::renew::parse;
 use super::{AUTHORITY_DAYS, PkiError, Validity, certificate_params, key, own_names};
 use crate::access::check_permissions;
+use crate::chain::lacks_purpose;
 use crate::credentials::{key_for, malformed, parse_authorities, parse_chain, read};
 use crate::named::{cluster_name, needs_claim};
 use crate::{Access, CredentialError, Credentials, Identity};
@@ -46,12 +46,6 @@ impl Credentials {
         chain.push(claim(node).map_err(|error| malformed("certificate", error))?);
         Credentials::of(authorities, chain, key)
     }
-}
-
-fn lacks_purpose(certificate: &CertificateDer<'_>) -> bool {
-    parse(certificate).is_ok_and(|parsed| {
-        matches!(parsed.extended_key_usage(), Ok(Some(it)) if !it.value.server_auth || !it.value.client_auth)
-    })
 }
 
 /// Only the identity in a claim is read, so its key is thrown away.

@@ -3,13 +3,16 @@
 
 mod docker;
 mod guide;
+mod kubeadm;
 mod revisions;
 mod writer;
 
 use std::path::Path;
 use std::process::Command;
 
-use kvd_tests::{Ran, Typed, binaries, run_command, scratch_root, target_dir};
+use kvd_tests::{
+    Ran, Typed, binaries, build_tool, run_build, run_command, scratch_root, target_dir,
+};
 use test_tier::{need_long, need_programs, need_root, run_again, skip};
 
 use crate::chart::{ROOT, helm_program};
@@ -39,6 +42,11 @@ fn follow(commands: Vec<Typed>) -> String {
 
 /// Runs the test again beside each engine, in one new directory. In those runs it returns the engine.
 fn beside(engines: &[&str], ip_version: u8) -> Option<String> {
+    beside_with(engines, ("IP_VERSION", &ip_version.to_string()))
+}
+
+/// The same, with a variable for the engines.
+fn beside_with(engines: &[&str], (variable, value): (&str, &str)) -> Option<String> {
     if let Ok(engine) = std::env::var(BESIDE) {
         return Some(engine);
     }
@@ -69,9 +77,7 @@ fn beside(engines: &[&str], ip_version: u8) -> Option<String> {
             .current_dir(&dir);
         // The engines install their programs with the user's settings.
         wrapper.arg("env").arg(format!("HOME={}", dir.display()));
-        wrapper
-            .env("RUN_DIR", dir.join("run"))
-            .env("IP_VERSION", ip_version.to_string());
+        wrapper.env("RUN_DIR", dir.join("run")).env(variable, value);
         wrapper
             .env("DOCKER_BUILDKIT", "1")
             .env("KVD_TEST_PROGRAMS", &programs);
@@ -90,6 +96,25 @@ fn build_image() {
         "deploy/image-files $KVD_TEST_PROGRAMS target/image; {BUILD} -t {IMAGE} ."
     ))
     .ok();
+}
+
+/// Builds etcd's tools before an engine starts, because Go may need the network. Otherwise skips the test.
+fn has_etcd_files() -> bool {
+    if std::env::var_os(BESIDE).is_none() {
+        if let Err(missing) = need_long().and_then(|()| need_programs(&["go"])) {
+            skip(&missing);
+            return false;
+        }
+        run_build(
+            build_tool(format!("{ROOT}/deploy/etcd-files")).arg(target_dir().join("etcd-image")),
+        );
+    }
+    true
+}
+
+fn build_etcd_image() {
+    let files = target_dir().join("etcd-image");
+    shell(&format!("cp -a {files:?} target; docker build -f deploy/etcd.Containerfile --build-arg PROGRAMS=prebuilt -t {IMAGE}-etcd .")).ok();
 }
 
 /// Builds the image of 0.1.2, and leaves its files in `old/deploy`.

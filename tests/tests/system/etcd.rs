@@ -1,6 +1,7 @@
 //! The etcd v3 API, with etcd itself and with programs that were written for it.
 
 mod certificates;
+mod clusters;
 mod compared;
 mod compared_commands;
 mod crowd;

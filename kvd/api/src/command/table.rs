@@ -129,6 +129,9 @@ impl Command {
             Command::Etcd(EtcdChange::HoldLearner { .. } | EtcdChange::NoteImport(_)) => {
                 keyless(Feature::NOTES, Operate)
             }
+            Command::Etcd(EtcdChange::Label { .. } | EtcdChange::Vacate { .. }) => {
+                keyless(Feature::ROSTER, Operate)
+            }
             Command::Etcd(EtcdChange::Alarm { .. }) => keyless(Feature::ETCD, Operate),
             Command::Etcd(EtcdChange::Publish { url, .. }) => {
                 Row::new(Feature::ETCD, Operate, Parts::One(Part::Url(url)))

@@ -179,6 +179,11 @@ impl Newcomer {
             .extend(members.iter().map(|it| it.address.clone()));
     }
 
+    /// Whether it has heard of a cluster, and so will found none.
+    pub fn knows_cluster(&self) -> bool {
+        self.knows_cluster
+    }
+
     /// Reports that a reply has granted the id of a member.
     pub fn hear_of_grant(&mut self, id: u64) {
         self.granted = Some(id);

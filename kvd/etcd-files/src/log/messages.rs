@@ -37,6 +37,15 @@ pub(crate) struct MemberChange {
     pub(crate) kind: u64,
     #[prost(uint64, tag = 3)]
     pub(crate) id: u64,
+    /// The member, as JSON.
+    #[prost(bytes = "bytes", tag = 4)]
+    pub(crate) member: Bytes,
+}
+
+#[derive(Message)]
+pub(crate) struct Ids {
+    #[prost(uint64, tag = 1)]
+    pub(crate) member: u64,
 }
 
 /// A request of version 3 has a header. One of version 2 has a method and a path.

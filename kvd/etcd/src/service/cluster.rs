@@ -1,5 +1,7 @@
 //! The service `Cluster`, and the transfer of leadership.
 
+mod as_etcd;
+
 use kvd_api::etcd::EtcdChange;
 use kvd_api::members::MemberState;
 use kvd_api::protocol::{MemberAddress, MemberLine, MemberRequest, Refusal, Request, Response};
@@ -25,6 +27,10 @@ pub(crate) async fn add(call: &Call, request: MemberAddRequest) -> Result<Answer
     let new =
         MemberAddress::named_after(&address, rand::random()).map_err(|_| Error::MemberBadUrls)?;
     let id = new.id;
+    if is_as_etcd(call) {
+        as_etcd::check_addition(call, request.is_learner).await?;
+        as_etcd::keep_urls(call, id, request.peer_urls).await?;
+    }
     if request.is_learner {
         call.propose(&EtcdChange::HoldLearner { member: id }.into())
             .await?;
@@ -39,7 +45,11 @@ pub(crate) async fn add(call: &Call, request: MemberAddRequest) -> Result<Answer
 }
 
 pub(crate) async fn remove(call: &Call, request: MemberId) -> Result<Answer, Status> {
-    let name = line_of(call, request.id).await?.address.name;
+    let line = line_of(call, request.id).await?;
+    if is_as_etcd(call) {
+        as_etcd::check_removal(call, &line).await?;
+    }
+    let name = line.address.name;
     let removal = change(call, MemberRequest::Remove { name });
     if request.id != call.shared.node.standing().member {
         removal.await?;
@@ -66,6 +76,9 @@ pub(crate) async fn update(call: &Call, request: MemberUpdateRequest) -> Result<
     let address = free_address(call, &request.peer_urls, Some(request.id)).await?;
     let name = line_of(call, request.id).await?.address.name;
     change(call, MemberRequest::Update { name, address }).await?;
+    if is_as_etcd(call) {
+        as_etcd::keep_urls(call, request.id, request.peer_urls).await?;
+    }
     all_members(call, false).await
 }
 
@@ -111,6 +124,10 @@ pub(crate) async fn move_leader(call: &Call, request: MoveLeaderRequest) -> Resu
     Ok(call.answer(&Empty {}))
 }
 
+fn is_as_etcd(call: &Call) -> bool {
+    call.shared.node.profile().is_some()
+}
+
 async fn change(call: &Call, change: MemberRequest) -> Result<(), Status> {
     match ask_leader(call, change).await {
         Response::MembersChanged { .. } => Ok(()),
@@ -124,12 +141,23 @@ async fn ask_leader(call: &Call, change: MemberRequest) -> Response {
         .await
 }
 
-/// The `HOST:PORT` of the only URL, if no member but `owner` has it.
+/// The `HOST:PORT` of the first URL beyond loopback, or else of the first, if no member but `owner` has it.
 async fn free_address(call: &Call, urls: &[String], owner: Option<u64>) -> Result<String, Status> {
-    let [url] = urls else {
-        return Err(Error::MemberBadUrls.into());
+    let is_local = |address: &String| {
+        ["localhost:", "127.", "[::1]:"]
+            .iter()
+            .any(|it| address.starts_with(it))
     };
-    let address = address_of(url).ok_or(Error::MemberBadUrls)?;
+    let addresses = urls
+        .iter()
+        .map(|it| address_of(it))
+        .collect::<Option<Vec<_>>>();
+    let addresses = addresses.filter(|it| it.len() == 1 || is_as_etcd(call));
+    let address = addresses
+        .into_iter()
+        .flatten()
+        .min_by_key(is_local)
+        .ok_or(Error::MemberBadUrls)?;
     call.view(false).await?;
     let has_it =
         |line: &MemberLine| line.address.address == address && Some(line.address.id) != owner;
@@ -168,39 +196,26 @@ async fn table(call: &Call) -> Result<Vec<MemberLine>, Status> {
 
 async fn members(call: &Call, is_local: bool) -> Result<Vec<Member>, Status> {
     let view = call.view(is_local).await?;
-    let own_url = call
-        .shared
-        .node
-        .profile()
-        .and_then(|it| it.peer_urls.first());
-    let scheme = own_url
-        .and_then(|it| it.split(':').next())
-        .unwrap_or("https");
+    let node = &call.shared.node;
     let member = |line: MemberLine| {
+        if let Some(given) = node.profile() {
+            return as_etcd::member(&line, &view.store, given, node.standing().member);
+        }
         let MemberAddress { name, id, address } = line.address;
         let url = view.store.etcd().and_then(|table| table.url(id));
         let is_learner = line.state != MemberState::Voter;
         // An empty name means that the member has not started.
         let has_started = !is_learner || line.reachable || url.is_some();
-        let mut member = Member {
+        Member {
             id,
             name: if has_started { name } else { String::new() },
             peer_urls: match call.user.is_stranger() {
                 true => Vec::new(),
-                false => vec![format!("{scheme}://{address}")],
+                false => vec![format!("https://{address}")],
             },
             client_urls: url.into_iter().map(str::to_owned).collect(),
             is_learner,
-        };
-        let node = &call.shared.node;
-        if let Some(given) = node.profile().filter(|_| id == node.standing().member) {
-            member.name.clone_from(&given.name);
-            member.client_urls.clone_from(&given.client_urls);
-            if address == given.peer_address {
-                member.peer_urls.clone_from(&given.peer_urls);
-            }
         }
-        member
     };
     Ok(table(call).await?.into_iter().map(member).collect())
 }

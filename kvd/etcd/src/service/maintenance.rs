@@ -141,6 +141,9 @@ pub(crate) async fn status(call: &Call, _: Empty) -> Result<Answer, Status> {
         format!("memberID:{} alarm:{name} ", it.member_id)
     });
     // Clients take 0 for "not set".
+    let is_held = view
+        .iter()
+        .any(|it| it.store.holds_learner(standing.member));
     let (size, quota) = match call.ask(Request::Memory).await {
         Response::Memory(memory) => (memory.data_bytes().max(1), memory.data_limit_bytes),
         _ => (view.map_or(0, |view| view.store.snapshot_bytes()), 0),
@@ -156,7 +159,8 @@ pub(crate) async fn status(call: &Call, _: Empty) -> Result<Answer, Status> {
         raft_applied_index: status.last_applied,
         errors: no_leader.into_iter().chain(alarms).collect(),
         db_size_in_use: size,
-        is_learner: status.role == NodeRole::Learner,
+        is_learner: status.role == NodeRole::Learner
+            && (is_held || call.shared.node.profile().is_none()),
         storage_version: ETCD_VERSION.to_owned(),
         db_size_quota: quota,
         downgrade_info: Some(DowngradeInfo::default()),

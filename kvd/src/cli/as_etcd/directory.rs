@@ -19,16 +19,16 @@ use crate::config::{Config, EtcdCertificate, Places};
 use crate::exit::Failure;
 use crate::offline::draft::{belongs_to_etcd, etcd_near};
 use crate::offline::takeover::layout::{KEPT, Layout, SNAP, WAL, create_private};
-use crate::offline::takeover::{Takeover, files};
+use crate::offline::takeover::{Checked, Takeover, files};
 
 pub(super) struct Directory {
     pub(super) path: PathBuf,
     pub(super) places: Places,
     /// The name of the node whose data it has.
     pub(super) owner: Option<String>,
-    pub(super) has_etcd: bool,
-    /// The directory of etcd's log.
-    wal: PathBuf,
+    /// A draft does not count.
+    pub(super) has_data: bool,
+    pub(super) etcd: Option<Checked>,
 }
 
 impl Directory {
@@ -45,14 +45,17 @@ impl Directory {
             false => None,
         };
         let wal = given.text("wal-dir").map_or(path.join(WAL), PathBuf::from);
-        let has_etcd = has_etcd(&Layout(path.clone()), &places.data, &wal)?;
+        let (layout, content) = (Layout(path.clone()), Content::of(&OsFs, &places.data)?);
+        let etcd = has_etcd(&layout, &places.data, content, &wal)?
+            .then(|| Checked::new(layout, &wal))
+            .transpose()?;
         // A variable decides between the two defaults, and it may have come or gone.
         let other = if path == Path::new(bitnami::DATA_DIR) {
             &default
         } else {
             bitnami::DATA_DIR
         };
-        if owner.is_none() && !has_etcd && has_data(Path::new(other)) {
+        if owner.is_none() && etcd.is_none() && has_data(Path::new(other)) {
             return Err(refusal(format!("{path:?} has no data, but {other:?} has"))
                 .with_help("name that directory with --data-dir, or move it away"));
         }
@@ -60,8 +63,8 @@ impl Directory {
             path,
             places,
             owner,
-            has_etcd,
-            wal,
+            has_data: content == Content::Data,
+            etcd,
         })
     }
 
@@ -76,12 +79,11 @@ impl Directory {
         create_private(&self.path)
     }
 
-    /// Locks etcd out. If it has data here, that is left to the takeover.
-    pub(super) fn claim(&self, config: &Config) -> Result<Option<Takeover>, Failure> {
-        let layout = Layout(self.path.clone());
-        if !self.has_etcd {
-            return layout.bar_etcd().map(|()| None);
-        }
+    /// Reads the data of etcd, if there is any.
+    pub(super) fn take_over(&mut self, config: &Config) -> Result<Option<Takeover>, Failure> {
+        let Some(checked) = self.etcd.take() else {
+            return Ok(None);
+        };
         if config
             .self_start
             .as_ref()
@@ -93,7 +95,7 @@ impl Directory {
             .with_help("remove the variable, or use an empty directory"));
         }
         let _progress = report_progress("reading the data of etcd");
-        Takeover::begin(layout, self.wal.clone(), config).map(Some)
+        Takeover::begin(checked, config).map(Some)
     }
 
     /// `None` if the path is too long for a socket, or the volume has none. etcd would start there.
@@ -159,9 +161,9 @@ fn has_data(dir: &Path) -> bool {
 }
 
 /// Whether there is data of etcd to take over. Fails if the directory leaves that in doubt.
-fn has_etcd(layout: &Layout, data: &Path, wal: &Path) -> Result<bool, Failure> {
+fn has_etcd(layout: &Layout, data: &Path, content: Content, wal: &Path) -> Result<bool, Failure> {
     let (path, near) = (&layout.0, etcd_near(data));
-    if Content::of(&OsFs, data)? == Content::Data {
+    if content == Content::Data {
         return match near.is_none() && layout.is_barred() {
             true => Ok(false),
             false => Err(member_was_changed(path)),

@@ -48,8 +48,8 @@ const TABLE: &[(Treatment, &str, &str)] = &[
     ),
     (
         Honoured,
-        "initial-cluster= initial-cluster-state=",
-        "Several members are refused, and so is `existing` without data.",
+        "initial-cluster= initial-cluster-state= initial-cluster-token=",
+        "All founders must start. An empty node replaces its former self.",
     ),
     (
         Honoured,
@@ -70,10 +70,19 @@ const TABLE: &[(Treatment, &str, &str)] = &[
     (
         Honoured,
         "peer-cert-file= peer-key-file= peer-trusted-ca-file= peer-client-cert-auth \
-         peer-client-cert-file= peer-client-key-file= peer-cert-allowed-cn= \
-         peer-cert-allowed-hostname= peer-crl-file= peer-auto-tls \
-         peer-skip-client-san-verification initial-cluster-token=",
-        "No peer is admitted, unless KVD_CLUSTER_SECRET_FILE is set.",
+         peer-cert-allowed-cn= peer-cert-allowed-hostname= peer-crl-file= \
+         peer-skip-client-san-verification",
+        "A certificate needs its listed host, serverAuth and clientAuth.",
+    ),
+    (
+        Honoured,
+        "peer-auto-tls",
+        "As with http, only KVD_CLUSTER_SECRET_FILE authenticates peers.",
+    ),
+    (
+        Ignored,
+        "peer-client-cert-file= peer-client-key-file=",
+        "The node dials with --peer-cert-file.",
     ),
     (
         Honoured,
@@ -191,9 +200,9 @@ const TABLE: &[(Treatment, &str, &str)] = &[
     ),
     (Refused, "proxy=", "The node is no proxy."),
     (
-        Refused,
+        Honoured,
         "force-new-cluster",
-        "A single member starts without it.",
+        "Acts only if the previous start lacked it, and no majority answers.",
     ),
 ];
 

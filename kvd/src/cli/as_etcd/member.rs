@@ -1,5 +1,6 @@
-//! The name and the addresses of this member.
+//! The name and the addresses of this member, and the others that it starts with.
 
+use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 
 use kvd_api::names::NAME_BYTES_MAX;
@@ -9,46 +10,63 @@ use super::given::Given;
 use super::url::{self, Url};
 use crate::exit::Failure;
 
+const LIST: &str = "initial-cluster";
 const DEFAULT_URL: &str = "http://localhost:2380";
 
 pub(super) struct Member {
     /// kvd's name for the node. It lasts as long as the data.
     pub(super) node: String,
     pub(super) listen: SocketAddr,
-    pub(super) address: String,
+    pub(super) has_tls: bool,
+    /// The names and addresses that a newcomer begins with, its own among them.
+    pub(super) listed: BTreeMap<String, String>,
+    pub(super) may_found: bool,
     pub(super) urls: Vec<String>,
 }
 
 impl Member {
     pub(super) fn of(given: &Given, dir: &Directory) -> Result<Member, Failure> {
-        check_cluster(given, dir)?;
         let flag = "listen-peer-urls";
-        let mut listen = used(&Url::all(given, flag, Some(DEFAULT_URL))?).listen(given, flag)?;
-        if listen.port() == 0 {
-            let free = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).and_then(|it| it.local_addr());
-            listen.set_port(
-                free.map_err(|error| Failure::start("a port for peers", &error))?
-                    .port(),
-            );
-        }
+        let listened = Url::all(given, flag, Some(DEFAULT_URL))?;
+        let listen = with_port(used(&listened).listen(given, flag)?)?;
         let urls = Url::all(given, "initial-advertise-peer-urls", Some(DEFAULT_URL))?;
-        let url = used(&urls);
-        let host = match url.ip() {
-            Some(ip) if ip.is_unspecified() => "localhost",
-            _ => &url.host,
-        };
-        let port = if url.port == 0 {
-            listen.port()
-        } else {
-            url.port
-        };
+        let (name, entries) = entries(given, dir);
+        let (mut node, mut listed) = (node_name(&name), addresses(given, &name, &entries)?);
+        let state = given.one_of("initial-cluster-state", &["new", "existing"])?;
+        let may_found = state != Some("existing") || dir.etcd.is_some();
+        if listed.len() <= 1 {
+            if !may_found && dir.owner.is_none() {
+                return Err(given.wrong("initial-cluster-state", "is `existing`, but the directory has no data, and no other member is listed").in_file(&dir.path));
+            }
+            node = dir.owner.clone().unwrap_or(node);
+            let mut own = used(&urls).clone();
+            own.port = if own.port == 0 {
+                listen.port()
+            } else {
+                own.port
+            };
+            listed = [(node.clone(), own.address())].into();
+        }
         Ok(Member {
-            node: dir.owner.clone().unwrap_or_else(|| node_name(given.name())),
+            node,
             listen,
-            address: format!("{host}:{port}"),
+            listed,
+            may_found,
+            has_tls: used(&listened).is_tls,
             urls: url::texts(&urls),
         })
     }
+}
+
+fn with_port(mut listen: SocketAddr) -> Result<SocketAddr, Failure> {
+    if listen.port() == 0 {
+        let free = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).and_then(|it| it.local_addr());
+        listen.set_port(
+            free.map_err(|error| Failure::start("a port for peers", &error))?
+                .port(),
+        );
+    }
+    Ok(listen)
 }
 
 /// A node has one address for its peers.
@@ -57,42 +75,55 @@ fn used(urls: &[Url]) -> &Url {
     urls.iter().find(is_outer).unwrap_or(&urls[0])
 }
 
-fn check_cluster(given: &Given, dir: &Directory) -> Result<(), Failure> {
-    let state = given.one_of("initial-cluster-state", &["new", "existing"])?;
-    if dir.has_etcd && given.list("initial-cluster").len() > 1 {
-        tracing::warn!(
-            "--initial-cluster is not used: the data of etcd decides who the members are"
-        );
+/// The name of this member and the entries that it starts with. Data goes before the flags.
+fn entries(given: &Given, dir: &Directory) -> (String, Vec<String>) {
+    let (name, entries) = (given.name().to_owned(), given.list(LIST));
+    match dir.etcd.as_ref().map(|it| &it.founders) {
+        Some(Some(restored)) => (restored.own.clone(), restored.entries.clone()),
+        Some(None) => {
+            if entries.len() > 1 {
+                tracing::warn!("--{LIST} is not used: the data of etcd is that of a single member");
+            }
+            (name, Vec::new())
+        }
+        None if dir.has_data || entries == [format!("default={DEFAULT_URL}")] => (name, Vec::new()),
+        None => (name, entries),
     }
-    if dir.owner.is_some() || dir.has_etcd {
-        return Ok(());
-    }
-    let (name, entries) = (given.name(), given.list("initial-cluster"));
-    let mut names = Vec::from_iter(entries.iter().filter_map(|it| it.split('=').next()));
-    names.dedup();
-    if names.len() > 1 {
-        return Err(given
-            .wrong(
-                "initial-cluster",
-                "lists several members, but `kvd etcd` starts only a single one",
+}
+
+/// The address of each entry, by kvd's name for it.
+fn addresses(
+    given: &Given,
+    own: &str,
+    entries: &[String],
+) -> Result<BTreeMap<String, String>, Failure> {
+    let mut urls = BTreeMap::<&str, Vec<Url>>::new();
+    for entry in entries {
+        let parsed = entry
+            .split_once('=')
+            .and_then(|(name, url)| Some((name, Url::parse(url)?)));
+        let (name, url) = parsed.ok_or_else(|| {
+            given.wrong(
+                LIST,
+                format!("has {entry:?}, which is not NAME=http[s]://HOST:PORT"),
             )
-            .with_help("docs/guides/containers.md starts a cluster"));
+        })?;
+        urls.entry(name).or_default().push(url);
     }
-    if state == Some("existing") {
-        return Err(given
-            .wrong(
-                "initial-cluster-state",
-                "is `existing`, but the directory has no data",
-            )
-            .in_file(&dir.path));
+    if !urls.is_empty() && !urls.contains_key(own) {
+        return Err(given.wrong(LIST, format!("does not list this member, {own:?}")));
     }
-    match names.iter().all(|it| *it == name) || entries == [format!("default={DEFAULT_URL}")] {
-        true => Ok(()),
-        false => Err(given.wrong(
-            "initial-cluster",
-            format!("does not list this member, {name:?}"),
-        )),
+    let mut addresses = BTreeMap::new();
+    // `member add` prints no name for the members that have not started.
+    for (name, urls) in urls.iter().filter(|(name, _)| !name.is_empty()) {
+        if addresses
+            .insert(node_name(name), used(urls).address())
+            .is_some()
+        {
+            return Err(given.wrong(LIST, format!("has {name:?} and a name with the same first {NAME_BYTES_MAX} letters and digits")));
+        }
     }
+    Ok(addresses)
 }
 
 /// The nearest name that kvd allows.

@@ -1,15 +1,15 @@
-//! The TCP ports and their TLS.
+//! The TCP ports and their TLS, and the TLS of peers.
 
 use std::path::PathBuf;
 
 use kvd_etcd::profile::Scope;
-use raft_net::{Access, PortRules};
+use raft_net::{Access, PeerTls, PortRules};
 
 use super::directory::Directory;
 use super::given::Given;
 use super::refusal;
 use super::url::Url;
-use crate::config::{EtcdCertificate, EtcdConfig, EtcdPort};
+use crate::config::{EtcdCertificate, EtcdConfig, EtcdPort, Trust};
 use crate::exit::Failure;
 
 pub(super) const DEFAULT_URL: &str = "http://localhost:2379";
@@ -114,6 +114,47 @@ fn certificate(given: &Given, dir: &Directory) -> Result<EtcdCertificate, Failur
         }
         _ => Err(refusal(
             "a URL with https needs --cert-file and --key-file, or --auto-tls",
+        )),
+    }
+}
+
+/// The trust between peers whose URLs have `https`.
+pub(super) fn peer_trust(given: &Given) -> Result<Trust, Failure> {
+    let (ca, revoked) = (
+        path(given, "peer-trusted-ca-file")?,
+        path(given, "peer-crl-file")?,
+    );
+    let (names, hosts) = (
+        given.list("peer-cert-allowed-cn"),
+        given.list("peer-cert-allowed-hostname"),
+    );
+    let restricts = revoked.is_some()
+        || !names.is_empty()
+        || !hosts.is_empty()
+        || given.is_on("peer-client-cert-auth")?;
+    match (
+        path(given, "peer-cert-file")?,
+        path(given, "peer-key-file")?,
+        ca,
+    ) {
+        (Some(certificate), Some(key), Some(ca)) => {
+            let checks_origin = !given.is_on("peer-skip-client-san-verification")?;
+            Ok(Trust::Hosts(
+                PeerTls {
+                    ca,
+                    certificate,
+                    key,
+                    revoked,
+                    names,
+                    hosts,
+                    checks_origin,
+                }
+                .into(),
+            ))
+        }
+        (None, None, None) if given.is_on("peer-auto-tls")? && !restricts => Ok(Trust::Anybody),
+        _ => Err(refusal(
+            "a peer URL with https needs --peer-cert-file, --peer-key-file and --peer-trusted-ca-file, or only --peer-auto-tls",
         )),
     }
 }

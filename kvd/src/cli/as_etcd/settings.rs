@@ -17,7 +17,7 @@ use super::member::Member;
 use super::url::{self, Url};
 use super::{ports, refusal};
 use crate::config::key::{KEYS, Key};
-use crate::config::{AsEtcd, Sources};
+use crate::config::{AsEtcd, Sources, Trust};
 use crate::exit::Failure;
 
 const KEY_BYTES: usize = CommandLimits::CEILING.key_bytes;
@@ -38,6 +38,7 @@ struct Layers(Sources);
 pub(super) fn translate(given: &Given, dir: &Directory) -> Result<(Sources, AsEtcd), Failure> {
     let mut layers = Layers::of_process()?;
     let member = Member::of(given, dir)?;
+    let trust = trust(given, &member, &layers)?;
     let profile = profile(given, &member)?;
     add_times(given, &mut layers)?;
     let (ports, tls) = (ports::all(given)?, ports::rules(given)?);
@@ -47,7 +48,13 @@ pub(super) fn translate(given: &Given, dir: &Directory) -> Result<(Sources, AsEt
 
     layers.set(
         "cluster.members",
-        format!("{}={}", member.node, member.address),
+        Vec::from_iter(
+            member
+                .listed
+                .iter()
+                .map(|(name, address)| format!("{name}={address}")),
+        )
+        .join(","),
     );
     layers.set("node.name", member.node);
     layers.set("node.listen", member.listen);
@@ -72,9 +79,34 @@ pub(super) fn translate(given: &Given, dir: &Directory) -> Result<(Sources, AsEt
             ports,
             tls,
             profile,
-            takes_over: dir.has_etcd,
+            takes_over: dir.etcd.is_some(),
+            trust,
+            founding_token: member.may_found.then(|| {
+                given
+                    .text("initial-cluster-token")
+                    .unwrap_or("etcd-cluster")
+                    .to_owned()
+            }),
         },
     ))
+}
+
+fn trust(given: &Given, member: &Member, layers: &Layers) -> Result<Trust, Failure> {
+    let trust = if member.has_tls {
+        ports::peer_trust(given)?
+    } else {
+        Trust::Anybody
+    };
+    let other = ["cluster.secret_file", "cluster.certs_dir"]
+        .map(key)
+        .into_iter()
+        .find(|it| layers.has_variable(it));
+    match (trust, other) {
+        (Trust::Hosts(_), Some(key)) => {
+            Err(given.wrong("peer-cert-file", format!("excludes {}", key.variable())))
+        }
+        (trust, _) => Ok(trust),
+    }
 }
 
 fn profile(given: &Given, member: &Member) -> Result<Profile, Failure> {
@@ -88,7 +120,7 @@ fn profile(given: &Given, member: &Member) -> Result<Profile, Failure> {
     Ok(Profile {
         name: given.name().to_owned(),
         peer_urls: member.urls.clone(),
-        peer_address: member.address.clone(),
+        has_peer_tls: member.has_tls,
         client_urls: url::texts(&client_urls),
         txn_ops: limit(given, "max-txn-ops", LONG_LIST_MAX)?.unwrap_or(128),
         request_bytes: limit(given, "max-request-bytes", VALUE_BYTES_MAX)?.unwrap_or(VALUE_BYTES),

@@ -8,6 +8,7 @@ use kvd_api::names::check_address;
 use super::given::Given;
 use crate::exit::Failure;
 
+#[derive(Clone)]
 pub(super) struct Url {
     pub(super) text: String,
     pub(super) is_tls: bool,
@@ -37,7 +38,7 @@ impl Url {
             .collect()
     }
 
-    fn parse(text: &str) -> Option<Url> {
+    pub(super) fn parse(text: &str) -> Option<Url> {
         let (scheme, address) = text
             .split_once("://")
             .filter(|_| text.len() <= URL_BYTES_MAX)?;
@@ -57,6 +58,14 @@ impl Url {
         match self.host.as_str() {
             "localhost" => Some(Ipv4Addr::LOCALHOST.into()),
             host => host.trim_matches(['[', ']']).parse().ok(),
+        }
+    }
+
+    /// The `HOST:PORT` to dial.
+    pub(super) fn address(&self) -> String {
+        match self.ip() {
+            Some(ip) if ip.is_unspecified() => format!("localhost:{}", self.port),
+            _ => format!("{}:{}", self.host, self.port),
         }
     }
 

@@ -1,5 +1,7 @@
 //! Runs a [`Newcomer`] on the port of the node, until the data directory can be started.
 
+mod as_etcd;
+
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
@@ -17,14 +19,15 @@ use raft_net::{Answer, ClusterId, ConnectError, Endpoint, Identity, NetEvent};
 use sd_notify::NotifyState;
 use tokio::sync::{mpsc, watch};
 
-use super::{Signals, extension_us, has_valid_certificate, notify, report_progress};
-use crate::config::{Config, SelfStart};
+use super::{Signals, extension_us, has_valid_certificate, notify, peer_port, report_progress};
+use crate::config::{AsEtcd, Config, SelfStart};
 use crate::exit::{ExitCode, Failure};
 use crate::node::{WaitingPort, check_etcd_ports, tell_waiting};
 use crate::offline::draft::{EmptyDir, Interrupted, Seed};
 use crate::offline::issuer::{Issuer, Placeholders};
 use crate::offline::restore::backup::Origin;
 use crate::offline::takeover::Takeover;
+use crate::offline::takeover::layout::Layout;
 
 const PAUSE: Duration = Duration::from_millis(250);
 const ANSWER_PATIENCE: Duration = Duration::from_secs(2);
@@ -41,8 +44,9 @@ pub(super) async fn find_place(
     takeover: Option<&Arc<Takeover>>,
     signals: &mut Signals,
 ) -> Result<Option<(ClusterId, Option<WaitingPort>)>, Failure> {
+    let layout = Layout(config.node.data.with_file_name(""));
     // A node that cannot serve must leave the directory to etcd.
-    if let Some(given) = config.as_etcd.as_ref().filter(|it| it.takes_over) {
+    if let Some(given) = config.as_etcd.as_ref().filter(|_| !layout.is_barred()) {
         check_etcd_ports(given, config.access)?;
     }
     let mut port = None;
@@ -61,7 +65,11 @@ pub(super) async fn find_place(
             Err(Interrupted::Failed(failure)) => return Err(failure),
         }
     }
-    takeover.map(|it| it.finish()).transpose()?;
+    match takeover {
+        Some(takeover) => takeover.finish()?,
+        None if config.as_etcd.is_some() => layout.bar_etcd()?,
+        None => {}
+    }
     match identity::look(&OsFs, &config.node.data) {
         Err(error @ identity::IdentityError::Missing { .. }) => {
             Err(Failure::from(error).with_help(super::START_EMPTY))
@@ -118,8 +126,17 @@ async fn search(
     let draft = dir
         .draft()
         .filter(|_| !takeover.is_some_and(|it| it.is_open_to_etcd()));
+    let mut newcomer = Newcomer::new(settings, draft);
+    if config
+        .as_etcd
+        .as_ref()
+        .is_some_and(|it| it.founding_token.is_none())
+    {
+        newcomer.hear_of(&[]);
+    }
     let search = Search {
-        newcomer: Newcomer::new(settings, draft),
+        newcomer,
+        as_etcd: config.as_etcd.as_deref(),
         seed: takeover
             .cloned()
             .map(Seed::Etcd)
@@ -128,6 +145,7 @@ async fn search(
         own_port: config
             .as_etcd
             .as_ref()
+            .filter(|_| config.cluster.members.len() == 1)
             .map(|_| dialable(config.node.listen).to_string()),
         issuer,
         endpoint,
@@ -168,6 +186,7 @@ async fn wait_for_port(mut address: SocketAddr) {
 
 struct Search<'a> {
     newcomer: Newcomer,
+    as_etcd: Option<&'a AsEtcd>,
     seed: Option<Seed>,
     start: &'a SelfStart,
     /// Where the node asks in place of its own address. A single etcd needs no address that works.
@@ -188,21 +207,17 @@ impl Search<'_> {
             let unusable = self.read_files().err();
             let round = self.round(std::mem::take(&mut pause)).await;
             dir.check()?;
-            match self.newcomer.decide(&round) {
+            let step = self.newcomer.decide(&round);
+            self.check_seed()?;
+            match step {
                 Ok(Step::Found(plan)) => dir = self.found(dir, plan).await?,
-                Ok(Step::Join(_)) if matches!(self.seed, Some(Seed::Etcd(_))) => {
-                    let what = "a cluster lists this node, and would replace the data of etcd";
-                    return Err(Failure::new(ExitCode::Configuration, what)
-                        .with_help("stop that cluster, or use an empty directory")
-                        .into());
-                }
                 Ok(Step::Join(view)) => {
                     tracing::info!(cluster = %ClusterId(view.cluster), "joining as a learner");
                     return dir.join(self.newcomer.own().id, view);
                 }
                 Ok(Step::Run) => return Ok(()),
                 Err(wait) => {
-                    self.report(&wait, unusable);
+                    self.report(&wait, &round, unusable);
                     pause = PAUSE;
                 }
             }
@@ -212,6 +227,20 @@ impl Search<'_> {
                 dir.prove_writable(application.cluster, application.member.id)?;
             }
         }
+    }
+
+    /// A node with data of etcd must found its cluster. By joining one it would drop that data.
+    fn check_seed(&self) -> Result<(), Failure> {
+        if self.newcomer.knows_cluster()
+            && matches!(&self.seed, Some(Seed::Etcd(it)) if it.is_open_to_etcd())
+        {
+            let what =
+                "the directory has data of etcd, but a member of an existing cluster answers";
+            return Err(Failure::new(ExitCode::Configuration, what).with_help(
+                "to restore, stop all members first; to join that cluster, use an empty directory",
+            ));
+        }
+        Ok(())
     }
 
     /// Makes the draft on another thread: a backup may take minutes, and probes must be answered.
@@ -231,12 +260,14 @@ impl Search<'_> {
 
     /// Follows the backup and the certificates: the wait may be long, and they may be its cause.
     fn read_files(&mut self) -> anyhow::Result<()> {
-        self.newcomer.backup = self.seed.as_ref().map(|seed| match seed {
+        let seed = self.seed.as_ref().map(|seed| match seed {
             Seed::Backup(file) => Origin::read(file)
                 .map(|it| it.description)
                 .map_err(|error| format!("{}: {error}", file.display())),
-            Seed::Etcd(_) => Ok("the data of etcd".to_owned()),
+            Seed::Etcd(takeover) => Ok(takeover.description.clone()),
         });
+        let token = self.as_etcd.and_then(|it| it.founding_token.as_ref());
+        self.newcomer.backup = seed.or(token.map(|it| Ok(format!("no data, and the token {it}"))));
         Ok(self.endpoint.reload(self.issuer.issue()?)?)
     }
 
@@ -244,11 +275,12 @@ impl Search<'_> {
     async fn round(&mut self, pause: Duration) -> Round {
         let (endpoint, question) = (&self.endpoint, &inquiry::encode(self.newcomer.inquiry()));
         let (own, own_port) = (&self.start.address, self.own_port.as_ref());
+        let tries_tcp = self.as_etcd.is_some();
         let mut asking = join_all(self.newcomer.addresses().into_iter().map(
             |address| async move {
                 tokio::time::sleep(pause).await;
                 let dialled = own_port.filter(|_| address == *own).unwrap_or(&address);
-                let outcomes = ask_all(endpoint, dialled, question).await;
+                let outcomes = ask_all(endpoint, dialled, question, tries_tcp).await;
                 (address, outcomes)
             },
         ));
@@ -279,9 +311,13 @@ impl Search<'_> {
         }
     }
 
-    fn report(&mut self, wait: &Wait, unusable: Option<anyhow::Error>) {
-        self.status.send_replace(wait.to_string());
-        let status = format!("waiting: {wait}");
+    fn report(&mut self, wait: &Wait, round: &Round, unusable: Option<anyhow::Error>) {
+        let why = match self.as_etcd {
+            Some(_) => as_etcd::explain(wait, round),
+            None => wait.to_string(),
+        };
+        let status = format!("waiting: {why}");
+        self.status.send_replace(why);
         // This also extends a watchdog that runs. `WATCHDOG=1` would start one.
         notify(&[
             NotifyState::Status(&status),
@@ -310,16 +346,27 @@ async fn ask_all(
     endpoint: &Endpoint,
     address: &str,
     question: &Bytes,
+    tries_tcp: bool,
 ) -> Vec<Result<(Reply, Option<u64>), String>> {
     let decode = |answer: Result<Answer, ConnectError>| {
         let payload = answer.map_err(|error| error.to_string())?.payload;
         inquiry::decode_reply(&payload.unwrap_or_default()).map_err(|error| error.to_string())
     };
     let asked = endpoint.ask_each(address, question.clone(), ANSWER_PATIENCE);
-    match asked.await {
-        Ok(answers) => answers.into_values().map(decode).collect(),
-        Err(error) => vec![Err(error.to_string())],
+    let answers = match asked.await {
+        Ok(answers) => answers,
+        Err(error) => return vec![Err(error.to_string())],
+    };
+    let is_silent = answers
+        .values()
+        .all(|it| matches!(it, Err(ConnectError::TimedOut { .. })));
+    if is_silent
+        && tries_tcp
+        && let Some(cause) = peer_port::cause(address).await
+    {
+        return vec![Err(cause.to_owned())];
     }
+    answers.into_values().map(decode).collect()
 }
 
 fn answer(newcomer: &mut Newcomer, event: NetEvent) {

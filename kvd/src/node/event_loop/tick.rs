@@ -37,7 +37,11 @@ impl EventLoop {
     /// Measures the machine, the certificates and the freshness of the data, and counts.
     fn measure(&mut self) {
         let shared = &mut self.shared;
-        let certificate_ends = shared.endpoint.credentials().expires();
+        let credentials = shared.endpoint.credentials();
+        let certificate_ends = credentials
+            .peer_files()
+            .and_then(|it| it.expires())
+            .unwrap_or(credentials.expires());
         let facts = self.disk.facts.find(certificate_ends);
         shared.driver.step(Input::Facts(facts));
         shared.foreign = self

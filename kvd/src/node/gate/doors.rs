@@ -7,7 +7,7 @@ use kvd_api::control::Callers;
 use kvd_api::protocol::Response;
 
 use super::{Gate, Proof};
-use crate::config::{Config, EtcdConfig};
+use crate::config::{Config, EtcdConfig, Trust};
 
 /// The ways in that the configuration opens. None of them changes without a restart.
 pub(super) fn of(config: &Config) -> Callers {
@@ -41,8 +41,15 @@ pub(super) fn of(config: &Config) -> Callers {
 pub(super) fn warnings(config: &Config) -> Vec<String> {
     if let Some(as_etcd) = &config.as_etcd {
         let ports = as_etcd.open_ports().filter(|it| !it.ip().is_loopback());
+        let has_open_peers = config
+            .self_start
+            .as_ref()
+            .is_some_and(|it| it.trust == Trust::Anybody);
+        let peers =
+            "peers are not authenticated: give them certificates, or set KVD_CLUSTER_SECRET_FILE";
         return ports
             .map(|it| format!("while auth is off, every caller at {it} is an administrator"))
+            .chain(has_open_peers.then(|| peers.to_owned()))
             .collect();
     }
     let settings = config.etcd.iter().flat_map(|it| {

@@ -24,12 +24,18 @@ pub(crate) struct Newcomers {
     /// The endpoint bounds the number of open questions.
     checked: mpsc::UnboundedReceiver<Checked>,
     done: mpsc::UnboundedSender<Checked>,
+    /// See [`Evidence::needs_entry`].
+    needs_entry: bool,
 }
 
 impl Newcomers {
-    pub(crate) fn new() -> Newcomers {
+    pub(crate) fn new(needs_entry: bool) -> Newcomers {
         let (done, checked) = mpsc::unbounded_channel();
-        Newcomers { checked, done }
+        Newcomers {
+            checked,
+            done,
+            needs_entry,
+        }
     }
 
     pub(crate) fn handle_question(&self, shared: &mut Shared, question: Question) {
@@ -42,7 +48,7 @@ impl Newcomers {
         let addresses =
             Vec::from_iter(addresses.flat_map(|it| shared.driver.addresses_to_check(it)));
         if addresses.is_empty() {
-            return answer(shared, (question, asked, BTreeMap::new()));
+            return self.answer(shared, (question, asked, BTreeMap::new()));
         }
         let (endpoint, done) = (shared.endpoint.clone(), self.done.clone());
         tokio::spawn(async move {
@@ -55,20 +61,24 @@ impl Newcomers {
     /// Answers the questions whose checks have ended. To be called with each tick.
     pub(crate) fn tick(&mut self, shared: &mut Shared) {
         while let Ok(checked) = self.checked.try_recv() {
-            answer(shared, checked);
+            self.answer(shared, checked);
         }
     }
-}
 
-fn answer(shared: &mut Shared, (question, asked, found): Checked) {
-    let lineage = shared.admission.lineage();
-    let started = lineage.known.met.keys().copied().collect();
-    let evidence = Evidence { found, started };
-    let reply = shared
-        .driver
-        .answer_newcomer(asked, &evidence, lineage.founded);
-    let granted = shared.driver.store().members().bound_to(question.from);
-    question.answer(inquiry::encode_reply(&reply, granted));
+    fn answer(&self, shared: &mut Shared, (question, asked, found): Checked) {
+        let lineage = shared.admission.lineage();
+        let started = lineage.known.met.keys().copied().collect();
+        let evidence = Evidence {
+            found,
+            started,
+            needs_entry: self.needs_entry,
+        };
+        let reply = shared
+            .driver
+            .answer_newcomer(asked, &evidence, lineage.founded);
+        let granted = shared.driver.store().members().bound_to(question.from);
+        question.answer(inquiry::encode_reply(&reply, granted));
+    }
 }
 
 async fn look_for(id: u64, address: &str, endpoint: &Endpoint) -> Result<(), String> {

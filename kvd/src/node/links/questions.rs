@@ -109,7 +109,9 @@ impl Questions {
     /// Asks at all addresses of members without a link, and of those that were left behind.
     pub(crate) fn ask_around(&mut self, shared: &Shared, addresses: &Addresses) {
         let question = standing::encode(Some(&self.standing(shared)));
-        for address in addresses_to_ask(shared, addresses) {
+        let addresses = addresses_to_ask(shared, addresses);
+        shared.endpoint.set_askers(addresses.clone());
+        for address in addresses {
             if !self.asked.insert(address.clone()) {
                 continue;
             }
@@ -267,6 +269,7 @@ fn addresses_to_ask(shared: &Shared, known: &Addresses) -> BTreeSet<String> {
     let mut addresses: BTreeSet<String> = left.map(|(_, it)| it.address.clone()).collect();
     // A new member may have taken over the address of a lost one.
     addresses.retain(|address| here.iter().all(|it| it.address != *address));
+    addresses.extend(shared.driver.store().vacancies().cloned());
     for member in away {
         addresses.extend(known.hints(member.id));
         addresses.insert(member.address);

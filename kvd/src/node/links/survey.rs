@@ -76,7 +76,7 @@ impl Sources<'_> {
             (packets.sent, packets.lost) = (stats.sent_packets, stats.lost_packets);
         }
         let credentials = self.shared.endpoint.credentials();
-        vitals.authorities = reported(credentials.authorities(), &[]);
+        vitals.authorities = reported(credentials.peer_authorities(), &[]);
         if let Some(foreign) = &self.shared.foreign {
             vitals.etcd_authorities = reported(foreign.authorities(), &vitals.authorities);
         }

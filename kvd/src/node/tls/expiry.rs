@@ -39,6 +39,16 @@ pub(crate) fn warnings(credentials: &Credentials, now: SystemTime) -> Vec<String
 /// The same for certificates that another program renews, usually when a third of their time is
 /// left.
 pub(crate) fn mounted_warnings(credentials: &Credentials, now: SystemTime) -> Vec<String> {
+    if let Some(files) = credentials.peer_files() {
+        let end = files
+            .certificate()
+            .and_then(|it| own_end(it, files.expires()?, now));
+        return Vec::from_iter(
+            end.map(|when| {
+                format!("the certificate of --peer-cert-file {when}: replace its files")
+            }),
+        );
+    }
     let mut chain = credentials.issued_chain();
     // The chain does not need those that end before it.
     chain.retain(|it| Validity::of(it).is_ok_and(|it| it.not_after >= credentials.expires()));

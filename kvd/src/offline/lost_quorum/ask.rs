@@ -48,15 +48,15 @@ impl Inquiry {
     /// else beside a data directory, or else where the service has it.
     ///
     /// # Errors
-    /// `config` cannot be used, or a file with addresses cannot be read.
+    /// A file with addresses cannot be read.
     pub(super) fn prepare(
         cluster: ClusterId,
         members: &[MemberAddress],
         dirs: &[Directory],
-        config: Option<&Path>,
+        config: Option<&Config>,
     ) -> Result<Inquiry, Failure> {
         let setups = match config {
-            Some(file) => vec![Setup::of(&read_config(file)?)],
+            Some(config) => vec![Setup::of(config)],
             None => usual_setups(cluster, dirs),
         };
         let mut places = Vec::new();
@@ -200,7 +200,7 @@ impl Setup {
     }
 }
 
-fn read_config(file: &Path) -> Result<Config, Failure> {
+pub(super) fn read_config(file: &Path) -> Result<Config, Failure> {
     Ok(Config::load(&Sources::from_process(file, Vec::new()))?.config)
 }
 

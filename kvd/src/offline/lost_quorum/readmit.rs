@@ -34,7 +34,9 @@ pub(crate) fn readmit(
         return Err(refusal(what).with_help("it may have forgotten writes, and stays refused"));
     }
     let dirs = [dir];
-    let mut answers = Inquiry::prepare(owner.cluster, &owner.members, &dirs, config)?.ask()?;
+    let config = config.map(super::ask::read_config).transpose()?;
+    let mut answers =
+        Inquiry::prepare(owner.cluster, &owner.members, &dirs, config.as_ref())?.ask()?;
     answers.leave_out(&[owner.node].into());
     let own = Line::of(&owner.lineage.known);
     let is_other = |reply: &Reply| {

@@ -5,7 +5,7 @@ use std::io::{self, BufReader};
 use std::path::{Path, PathBuf};
 
 use kvd_api::wording::counted;
-use kvd_etcd_files::{Database, Error, Log};
+use kvd_etcd_files::{Database, Error, Founders, Log};
 
 use crate::exit::{ExitCode, Failure};
 use crate::offline::local::in_file;
@@ -13,11 +13,18 @@ use crate::offline::restore::PIECE_BYTES;
 use crate::offline::restore::backup::etcd_failure;
 
 const BY_SNAPSHOT: &str = "while etcd runs, stop its clients and run `etcdctl snapshot save FILE`; then run \
-    `etcdutl snapshot restore FILE --data-dir NEW` on one machine, and start kvd on NEW without --wal-dir";
+    `etcdutl snapshot restore FILE --data-dir NEW`, and start kvd on NEW without --wal-dir";
+const FOR_CLUSTER: &str = "Stop all members first, and restore the same file on each, with its --name, \
+    --initial-cluster and --initial-advertise-peer-urls";
 const BY_CLEAN_STOP: &str = "start etcd here once more, and stop it with SIGTERM while no client writes; \
     the last request to etcd 3.4 must be a put";
 
-pub(super) fn require_whole(file: &File, path: &Path, wal: &Path) -> Result<(), Failure> {
+/// Returns the founders if the directory was restored for several.
+pub(super) fn require_whole(
+    file: &File,
+    path: &Path,
+    wal: &Path,
+) -> Result<Option<Founders>, Failure> {
     let refuse = |what: String, help: String| {
         Err(Failure::new(ExitCode::Configuration, what)
             .in_file(path)
@@ -26,12 +33,13 @@ pub(super) fn require_whole(file: &File, path: &Path, wal: &Path) -> Result<(), 
     let database = Database::open(file).map_err(etcd_failure(path))?;
     let log = read_log(&path.with_file_name(""), wal)?;
     let members = &database.members().map_err(etcd_failure(path))? | &log.members;
-    if members.len() != 1 {
+    let founders = log.founders().filter(|_| members.len() > 1);
+    if members.len() != 1 && founders.is_none() {
         let what = format!(
             "the cluster of this etcd has {}, and kvd takes over only a single one",
             counted(members.len(), "member")
         );
-        return refuse(what, BY_SNAPSHOT.to_owned());
+        return refuse(what, format!("{BY_SNAPSHOT}. {FOR_CLUSTER}"));
     }
     if log.has_v2_keys {
         let what = "etcd has keys of version 2 of its API, which kvd does not serve".to_owned();
@@ -45,7 +53,7 @@ pub(super) fn require_whole(file: &File, path: &Path, wal: &Path) -> Result<(), 
         );
         return refuse(what, format!("{BY_CLEAN_STOP}. Or, {BY_SNAPSHOT}"));
     }
-    Ok(())
+    Ok(founders)
 }
 
 fn read_log(snap: &Path, wal: &Path) -> Result<Log, Failure> {

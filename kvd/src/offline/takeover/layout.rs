@@ -6,6 +6,7 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use kvd_client::durable_file;
+use kvd_etcd_files::Founders;
 
 use crate::exit::Failure;
 use crate::offline::local::in_file;
@@ -19,6 +20,7 @@ pub(crate) const WAL: &str = "member/wal";
 /// Where etcd's files stay.
 pub(crate) const KEPT: &str = "member/etcd";
 /// Says that a draft must be made from [`KEPT`]. It goes with the data, so old files never replace that.
+/// It has the own name and the entries of the [`Founders`] as JSON, or `null`.
 const MARK: &str = "data/from-etcd";
 
 /// The directory of `--data-dir`.
@@ -33,6 +35,15 @@ impl Layout {
     /// Whether etcd's files were moved aside for the present draft.
     pub(crate) fn is_half_taken(&self) -> bool {
         self.0.join(MARK).exists() && !self.0.join(SNAP).is_dir()
+    }
+
+    /// The founders of a directory that is half taken.
+    pub(super) fn founders(&self) -> Result<Option<Founders>, Failure> {
+        let file = self.0.join(MARK);
+        let read = fs::read(&file).and_then(|text| Ok(serde_json::from_slice::<Option<_>>(&text)?));
+        Ok(read
+            .map_err(in_file(&file))?
+            .map(|(own, entries)| Founders { own, entries }))
     }
 
     pub(crate) fn has_kept_files(&self) -> bool {
@@ -56,9 +67,10 @@ impl Layout {
     }
 
     /// Bars etcd, and returns the new place of its files. After a crash it can be repeated.
-    pub(super) fn move_aside(&self) -> Result<PathBuf, Failure> {
+    pub(super) fn move_aside(&self, founders: Option<&Founders>) -> Result<PathBuf, Failure> {
         let [mark, member, kept] = [MARK, MEMBER, KEPT].map(|it| self.0.join(it));
-        durable_file::replace(&mark, b"", 0o600).map_err(in_file(&mark))?;
+        let text = serde_json::json!(founders.map(|it| (&it.own, &it.entries))).to_string();
+        durable_file::replace(&mark, text.as_bytes(), 0o600).map_err(in_file(&mark))?;
         create_private(&kept)?;
         let sync = || {
             [&self.0, &kept, &member]

@@ -43,6 +43,9 @@ impl Store {
             return self.without_change(OpResult::RightsRefused(refusal));
         }
         draft.forget_unused_keys();
+        if self.rights.table.is_enabled && !draft.table.is_enabled {
+            self.count_auth_pause();
+        }
         self.rights = Arc::new(Rights::new(draft.table, self.applied));
         self.without_results()
     }

@@ -179,6 +179,7 @@ impl Builder {
             BlockKind::Notes => self.take_notes(block),
             BlockKind::Guard => self.take_guard(block),
             BlockKind::Version8 => self.take_version_8(block),
+            BlockKind::Roster => self.take_roster(block),
             BlockKind::Authors => self.take_authors(block),
             BlockKind::MarkedData => self.take_marked_data(block),
             BlockKind::End => self.take_end(block),
@@ -466,6 +467,11 @@ impl Builder {
 
     fn take_version_8(&mut self, block: Block<'_>) -> Result<(), SnapshotError> {
         let earlier = self.store(block)?.version_8_since.replace(block.only()?);
+        earlier.map_or(Ok(()), |_| Err(block.malformed()))
+    }
+
+    fn take_roster(&mut self, block: Block<'_>) -> Result<(), SnapshotError> {
+        let earlier = self.store(block)?.roster.replace(Arc::new(block.only()?));
         earlier.map_or(Ok(()), |_| Err(block.malformed()))
     }
 

@@ -118,6 +118,7 @@ impl Counts {
             | BlockKind::Notes
             | BlockKind::Guard
             | BlockKind::Version8
+            | BlockKind::Roster
             | BlockKind::Authors => {}
             BlockKind::Machines => {
                 for element in block.elements() {

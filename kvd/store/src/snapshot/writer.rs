@@ -54,6 +54,7 @@ enum Next {
     Notes,
     Guard,
     Version8,
+    Roster,
     /// Authors with a higher number.
     Authors(u64),
     /// Keys after this one.
@@ -346,8 +347,12 @@ impl Iterator for SnapshotWriter {
                     )
                 }
                 Next::Version8 => {
-                    self.next = Next::Authors(0);
+                    self.next = Next::Roster;
                     (BlockKind::Version8, single(self.store.version_8_since))
+                }
+                Next::Roster => {
+                    self.next = Next::Authors(0);
+                    (BlockKind::Roster, single(self.store.roster.as_deref()))
                 }
                 Next::Authors(after) => {
                     let authors = self

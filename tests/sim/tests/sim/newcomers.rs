@@ -4,6 +4,7 @@
 //! The usual world has one cluster and one id for each machine. Here the nodes draw both.
 
 mod absence;
+mod as_etcd;
 mod faults;
 mod node;
 mod questions;
@@ -21,26 +22,40 @@ fn seeds() -> std::ops::Range<u64> {
 
 #[test]
 fn there_is_one_cluster_and_it_keeps_every_write() {
+    run_seeds(
+        World::new,
+        &[
+            "restored",
+            "mounted under a newcomer",
+            "looped",
+            "twins refused",
+        ],
+    );
+}
+
+#[test]
+fn the_same_holds_under_etcds_flags() {
+    run_seeds(
+        |seed| World::new(seed).with_etcds_flags(),
+        &["added", "restored again"],
+    );
+}
+
+/// Each of the `events` must occur.
+fn run_seeds(world: fn(u64) -> World, events: &[&str]) {
     let seeds = Vec::from_iter(seeds());
     let mut counts = std::collections::BTreeMap::<_, usize>::new();
     for &seed in &seeds {
-        let run = std::panic::catch_unwind(|| World::new(seed).run());
+        let run = std::panic::catch_unwind(|| world(seed).run());
         for (what, count) in run.unwrap_or_else(|_| panic!("KVD_SIM_SEED={seed} repeats this")) {
             *counts.entry(what).or_default() += count;
         }
     }
     println!("{} seeds: {counts:?}", seeds.len());
-    for what in [
-        "writes",
-        "replaced",
-        "wiped",
-        "restored",
-        "mounted under a newcomer",
-        "looped",
-        "twins refused",
-        "healed",
-        "returned",
-    ] {
+    for what in ["writes", "replaced", "wiped", "healed", "returned"]
+        .iter()
+        .chain(events)
+    {
         assert!(
             seeds.len() == 1 || counts.get(what) > Some(&0),
             "nothing was {what}"

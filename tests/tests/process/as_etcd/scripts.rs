@@ -89,7 +89,7 @@ fn password_of_root_is_in_force_for_the_first_client() {
 }
 
 #[test]
-fn token_ends_with_a_restart_and_with_a_pause_of_auth() {
+fn token_ends_with_another_lifetime_and_with_a_pause_of_auth() {
     let (home, line) = (
         EtcdHome::of_kvd(),
         "ETCD_ROOT_PASSWORD=p etcd $PORTS --data-dir d",
@@ -125,14 +125,22 @@ fn node_is_ready_only_with_a_quorum_and_ends_with_0_when_removed() {
     let home = EtcdHome::of_kvd();
     home.run("kvd secret secret").ok();
     let line = "KVD_CLUSTER_SECRET_FILE=secret etcd $PORTS --data-dir d --initial-advertise-peer-urls http://$PEERS";
+    let port = free_port();
     let second = format!(
-        "kvd run n2 --node-name n2 --cluster-secret-file secret --http-listen= --cluster-members default=$PEERS,n2=127.0.0.1:{}",
-        free_port()
+        "kvd run n2 --node-name n2 --cluster-secret-file secret --http-listen= --cluster-members default=$PEERS,n2=127.0.0.1:{port}"
     );
     let nodes = (home.start(line), home.spawn(&second));
+    post(
+        &home,
+        "cluster/member/add",
+        &json!({ "peerURLs": [format!("http://127.0.0.1:{port}")] }),
+    );
     eventually("two voters", || {
-        let members = post(&home, "cluster/member/list", &json!({})).text();
-        members.contains("n2") && !members.contains("isLearner")
+        home.run("kvctl --data-dir d member list")
+            .text()
+            .matches("voter")
+            .count()
+            == 2
     });
     drop(nodes);
 

@@ -1,11 +1,8 @@
 //! The image and the Compose file.
 
-use kvd_tests::{
-    build_tool, commands_of_chapter, commands_of_opening, eventually, run_build, target_dir,
-};
-use test_tier::{need_long, need_programs, skip};
+use kvd_tests::{commands_of_chapter, commands_of_opening, eventually, target_dir};
 
-use super::{BESIDE, IMAGE, ROOT, UPGRADE, build_old_image, follow, on_docker, shell};
+use super::{IMAGE, ROOT, UPGRADE, build_old_image, follow, on_docker, shell};
 
 const COMPOSE: &str = "guides/compose.md";
 const CONTAINERS: &str = include_str!("../../../../docs/guides/containers.md");
@@ -108,16 +105,12 @@ volumes:
 #[test]
 fn files_for_etcd_start_the_second_image_and_keep_their_keys() {
     let files = target_dir().join("etcd-image");
-    // Go may need the network.
-    if std::env::var_os(BESIDE).is_none() {
-        if let Err(missing) = need_long().and_then(|()| need_programs(&["go"])) {
-            return skip(&missing);
-        }
-        run_build(build_tool(format!("{ROOT}/deploy/etcd-files")).arg(&files));
+    if !super::has_etcd_files() {
+        return;
     }
     on_docker(|| {
         let image = format!("{IMAGE}-etcd");
-        shell(&format!("cp -a {files:?} target; docker build -f deploy/etcd.Containerfile --build-arg PROGRAMS=prebuilt -t {image} .")).ok();
+        super::build_etcd_image();
         assert!(
             files
                 .join("usr/share/licenses/go.etcd.io/etcd/etcdutl/v3/LICENSE")

@@ -1,4 +1,4 @@
-//! Runs two PostgreSQL servers under Patroni on three nodes with TLS.
+//! Runs two PostgreSQL servers under Patroni on three nodes.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -6,7 +6,9 @@ use std::process::Command;
 use kvd_tests::{Cluster, EtcdAccess};
 use test_tier::{Missing, need_programs, need_root, need_success, skip};
 
+use super::clusters::Site;
 use super::{script, tools};
+use crate::namespaces::with_namespaces;
 
 #[test]
 fn primary_outlives_the_leader_and_fails_over() {
@@ -20,6 +22,42 @@ fn primary_outlives_the_leader_and_fails_over() {
     command.arg("--programs").arg(programs);
     command.env("PYTHONPATH", tools::directory("patroni"));
     script::run(&mut command, &mut cluster);
+}
+
+#[test]
+fn primary_outlives_the_volume_of_a_leader_that_was_started_as_etcd() {
+    with_namespaces(
+        || prepare().and_then(|_| Site::needs()),
+        || {
+            let site = Site::new();
+            let mut nodes = site.found("").map(Some);
+            let mut command = not_as_root("python3");
+            command
+                .args(script::arguments("postgres.py"))
+                .arg("--programs")
+                .args(postgres_programs());
+            command
+                .arg("--endpoints=http://10.9.9.1:2379,http://10.9.9.2:2379,http://10.9.9.3:2379");
+            command.env("PYTHONPATH", tools::directory("patroni"));
+            let mut lost = 0;
+            script::converse(&mut command, &site.home.file(""), |request| {
+                if request == "kill the leader" {
+                    lost = (1..=3)
+                        .find(|n| {
+                            site.run(&format!("ctl {n} endpoint status"))
+                                .contains("true")
+                        })
+                        .unwrap();
+                    nodes[usize::from(lost) - 1] = None;
+                    site.run(&format!("rm -r d{lost}"));
+                } else {
+                    nodes[usize::from(lost) - 1] = Some(site.start(lost, ""));
+                    site.wait_for_voters(3);
+                }
+            });
+            assert_ne!(lost, 0);
+        },
+    );
 }
 
 /// Installs Patroni, and returns the directory with the programs of PostgreSQL.

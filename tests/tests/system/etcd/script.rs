@@ -31,7 +31,13 @@ pub(super) fn run_without_certificate(command: &mut Command, cluster: &mut Clust
     std::fs::create_dir(&dir).expect("the test owns the directory");
     command.args(["--endpoints", &cluster.etcd_urls().join(",")]);
     command.arg("--cacert").arg(cluster.etcd_files().ca);
-    command.current_dir(&dir).env("no_proxy", "*");
+    converse(command, &dir, |request| serve(request, cluster));
+    dir
+}
+
+/// Runs a script in a directory to its successful end, and passes its requests on.
+pub(super) fn converse(command: &mut Command, dir: &Path, mut serve: impl FnMut(&str)) {
+    command.current_dir(dir).env("no_proxy", "*");
     command.stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut script = command.spawn().expect("the program is installed");
     // After a panic the pipes close, and the script ends the programs that it has started.
@@ -40,14 +46,13 @@ pub(super) fn run_without_certificate(command: &mut Command, cluster: &mut Clust
         let line = line.expect("the script prints text");
         println!("{line}");
         if let Some(request) = line.strip_prefix("please ") {
-            serve(request, cluster);
+            serve(request);
             // If it has failed meanwhile, its next lines say why.
             let _ = writeln!(answers, "done");
         }
     }
     let status = script.wait().expect("our child");
-    assert!(status.success(), "{command:?}: {status}{}", logs(&dir));
-    dir
+    assert!(status.success(), "{command:?}: {status}{}", logs(dir));
 }
 
 /// The ends of the logs in this directory.

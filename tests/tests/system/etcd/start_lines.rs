@@ -83,6 +83,37 @@ lines! {
     file_replaces_flags: "ETCD_LISTEN_METRICS_URLS=http://0.0.0.0:2381 etcd --config-file etcd.yaml --listen-client-urls=http://0.0.0.0:2379",
 }
 
+/// Each member has the same flags, and its own ports.
+fn compare_cluster(scheme: &str, flags: &str) {
+    let peer = |n| format!("{scheme}://10.9.9.1:2380{n}");
+    let member = |n| {
+        let clients = 1379 + 1000 * n;
+        format!(
+        "etcd {flags} --name=Node.{n} --listen-client-urls={scheme}://10.9.9.1:{clients} --advertise-client-urls={scheme}://10.9.9.1:{clients}
+        --listen-peer-urls={0} --initial-advertise-peer-urls={0} --initial-cluster=Node.1={1},Node.2={2},Node.3={3}",
+        peer(n), peer(1), peer(2), peer(3)
+    )
+    };
+    compare(&[1, 2, 3].map(member).join(" & "));
+}
+
+#[test]
+fn plain_cluster() {
+    compare_cluster(
+        "http",
+        "--initial-cluster-token=public --initial-cluster-state=new",
+    );
+}
+
+#[test]
+fn cluster_with_one_ca() {
+    let peers = "--peer-cert-file=server.pem --peer-key-file=server.key --peer-trusted-ca-file=ca.pem --peer-client-cert-auth";
+    compare_cluster(
+        "https",
+        &format!("{TLS} --trusted-ca-file=ca.pem --client-cert-auth {peers}"),
+    );
+}
+
 fn compare(line: &str) {
     with_namespaces(
         || need_programs(&["curl", "ss"]).and_then(|()| need_etcd()),
@@ -112,7 +143,10 @@ fn answers_of(program: &Path, line: &str) -> Answers {
     home.run("ip address replace 10.9.9.1/32 dev lo").ok();
     callers::write_certificates(&home);
     std::fs::write(home.file("etcd.yaml"), CONFIG).expect("the directory is ours");
-    let _node = home.start(line);
+    let nodes = Vec::from_iter(line.split(" & ").map(|it| home.spawn(it)));
+    nodes
+        .iter()
+        .for_each(|it| it.wait_for_note(EtcdHome::READY));
     open_runtime().block_on(callers::ask_all(&home))
 }
 

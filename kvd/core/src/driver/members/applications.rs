@@ -33,6 +33,8 @@ pub struct Evidence {
     pub found: BTreeMap<String, Result<(), String>>,
     /// The members of which any start is known.
     pub started: BTreeSet<u64>,
+    /// Whether a newcomer gets only the place of a founder or of an added member.
+    pub needs_entry: bool,
 }
 
 impl Evidence {
@@ -60,7 +62,10 @@ impl Driver {
             _ if !replica.is_leader() => Vec::new(),
             Ok(old) if application.replaces == Some(old.0) => Vec::from_iter(replica.member(old)),
             Ok(_) => Vec::new(),
-            Err(_) => awaiting(replica),
+            Err(_) => awaiting(replica)
+                .into_iter()
+                .chain(in_vacancies(&application.member, replica))
+                .collect(),
         };
         members.into_iter().map(|it| it.address).collect()
     }
@@ -99,7 +104,7 @@ impl Members {
         evidence: &Evidence,
         replica: &mut Replica,
     ) -> Result<(), Refusal> {
-        let new = application.member;
+        let mut new = application.member;
         if replica.lacks_state() {
             return Err(busy("the leader rebuilds its state"));
         }
@@ -115,6 +120,9 @@ impl Members {
             let is_own =
                 |it: &&MemberAddress| it.address == new.address || evidence.check_holds(it).is_ok();
             let Some(entry) = free.iter().find(is_own) else {
+                if evidence.needs_entry {
+                    new = successor(&new, evidence, replica)?;
+                }
                 return self.change(MemberRequest::Add(new.clone()), &new, replica);
             };
             evidence.check_holds(entry)?;
@@ -124,12 +132,23 @@ impl Members {
             return Err(busy(&format!("another node is the member {}", old.name)));
         }
         evidence.check_holds(&old)?;
+        if evidence.needs_entry {
+            new.address.clone_from(&old.address);
+        }
         if free.contains(&old) {
             self.bind(old.id, new, &free, replica)
         } else if is_held(old.id, replica) {
             self.replace_held(old.id, new, replica)
         } else {
-            self.change(MemberRequest::Remove { name: old.name }, &new, replica)
+            let removal = MemberRequest::Remove { name: old.name };
+            if evidence.needs_entry {
+                // Another leader may have to add the newcomer, and must know why the member has left.
+                self.plan(std::slice::from_ref(&removal), replica)?;
+                let vacated =
+                    replica.propose_internal(&EtcdChange::Vacate { member: old.id }.into());
+                vacated.map_err(|error| busy(&error.to_string()))?;
+            }
+            self.change(removal, &new, replica)
         }
     }
 
@@ -244,6 +263,29 @@ fn awaiting(replica: &Replica) -> Vec<MemberAddress> {
             && !rights.join_tokens.contains_key(&it.id)
     });
     members
+}
+
+/// The newcomer at each address that waits for a successor.
+fn in_vacancies(new: &MemberAddress, replica: &Replica) -> impl Iterator<Item = MemberAddress> {
+    replica.store.vacancies().map(|address| MemberAddress {
+        address: address.clone(),
+        ..new.clone()
+    })
+}
+
+fn successor(
+    new: &MemberAddress,
+    evidence: &Evidence,
+    replica: &Replica,
+) -> Result<MemberAddress, Refusal> {
+    in_vacancies(new, replica)
+        .find(|it| evidence.check_holds(it).is_ok())
+        .ok_or_else(|| Refusal::MembersRefused {
+            why: format!(
+                "no member named {} is listed, and none waits at {}; run etcdctl member add",
+                new.name, new.address
+            ),
+        })
 }
 
 fn is_held(id: u64, replica: &Replica) -> bool {

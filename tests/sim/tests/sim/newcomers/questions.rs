@@ -37,7 +37,11 @@ impl World {
         let Some(node) = &self.machines[to].node else {
             return Some(self.machines[to].newcomer.as_ref()?.0.reply());
         };
-        let mut evidence = Evidence::default();
+        let mut evidence = Evidence {
+            needs_entry: self.flags.is_some(),
+            started: node.admission.lineage().known.met.keys().copied().collect(),
+            ..Evidence::default()
+        };
         for address in inquiry
             .iter()
             .flat_map(|it| node.driver.addresses_to_check(it))
@@ -51,7 +55,13 @@ impl World {
         }
         let node = self.machines[to].node.as_mut()?;
         let is_founded = node.admission.lineage().founded;
-        Some(node.driver.answer_newcomer(inquiry, &evidence, is_founded))
+        let reply = node.driver.answer_newcomer(inquiry, &evidence, is_founded);
+        let members = node.driver.store().members().clone();
+        let (asker, _) = self.machines[from].newcomer.as_mut()?;
+        if let Some(id) = members.bound_to(asker.own().id) {
+            asker.hear_of_grant(id);
+        }
+        Some(reply)
     }
 
     /// Lets a node exchange standings at the addresses of its members, when that is due.

@@ -16,6 +16,7 @@ use raft_log::fs::SimFs;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
+use super::as_etcd::Flags;
 use super::faults::has_data;
 use super::node::{Node, content, make_draft, owner};
 use super::questions::address;
@@ -48,6 +49,7 @@ pub(super) struct Machine {
 pub(super) struct World {
     pub(super) rng: StdRng,
     pub(super) now: u64,
+    pub(super) flags: Option<Flags>,
     pub(super) machines: Vec<Machine>,
     /// Until when two machines are apart; the lower one first.
     pub(super) cuts: BTreeMap<[usize; 2], u64>,
@@ -84,6 +86,7 @@ impl World {
             twin_has_same_address: rng.random(),
             rng,
             now: 0,
+            flags: None,
             machines: machines.into(),
             cuts: BTreeMap::new(),
             cluster: None,
@@ -148,6 +151,7 @@ impl World {
 
     pub(super) fn tick(&mut self) {
         self.now += 1;
+        self.operate();
         if self.now.is_multiple_of(10) {
             self.check_links();
         }
@@ -183,7 +187,9 @@ impl World {
                     service: None,
                 };
                 let draft = owner(&machine.disk).and_then(|it| it.draft());
-                machine.newcomer = Some((Newcomer::new(settings, draft), Round::default()));
+                let mut newcomer = Newcomer::new(settings, draft);
+                self.flags.iter().for_each(|it| it.apply(at, &mut newcomer));
+                machine.newcomer = Some((newcomer, Round::default()));
             }
         }
     }
@@ -231,6 +237,12 @@ impl World {
         }
         assert!(!has_data(&machine.disk), "a directory with data is erased");
         let (own, seed) = (newcomer.own(), self.rng.random());
+        if let (Step::Found(_), Some(flags)) = (&step, &self.flags) {
+            assert!(
+                flags.restored.iter().all(|it| *it == flags.restored[at]),
+                "the founders have different data"
+            );
+        }
         let starts = !matches!(step, Step::Found(_));
         machine.is_restored &= step == Step::Run;
         match step {

@@ -53,16 +53,16 @@ class Server:
 
     def _settings(self, store: Store) -> dict[str, Any]:
         rest_api = f"127.0.0.1:{free_port()}"
+        tls = {
+            "protocol": "https",
+            "cacert": str(store.cacert),
+            "cert": str(store.cert),
+            "key": str(store.key),
+        }
         return {
             "scope": "test",
             "name": self.name,
-            "etcd3": {
-                "protocol": "https",
-                "hosts": store.addresses(),
-                "cacert": str(store.cacert),
-                "cert": str(store.cert),
-                "key": str(store.key),
-            },
+            "etcd3": {"hosts": store.addresses(), **(tls if store.cacert else {})},
             "restapi": {"listen": rest_api, "connect_address": rest_api},
             "watchdog": {"mode": "off"},
             "bootstrap": {"dcs": {"ttl": TTL_S, "loop_wait": 1, "retry_timeout": 9}},

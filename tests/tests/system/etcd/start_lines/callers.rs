@@ -91,7 +91,7 @@ pub(super) async fn ask_all(home: &EtcdHome) -> Answers {
         open.iter()
             .map(|it| (format!("{it} connects"), SERVED.to_owned())),
     );
-    open.retain(|it| it.port() != 2380);
+    open.retain(|it| !it.port().to_string().starts_with("2380"));
     for to in &open {
         for options in [
             "--tlsv1.3",
