@@ -98,8 +98,11 @@ fn run(given: &Given, logging: &Logging, allocator: Allocator) -> Result<(), Fai
         logging.say(Level::WARN, warning);
     }
     let takeover = dir.take_over(&loaded.config)?.map(Arc::new);
-    force::follow(given, &dir, &loaded.config)?;
-    service::peer_port::answer(loaded.config.node.listen);
+    let is_forcing = force::note_flag(given, &dir)?;
+    service::peer_port::answer(loaded.config.node.listen, is_forcing);
+    if is_forcing {
+        force::go_on_alone(&dir, &loaded.config)?;
+    }
     if service::run(
         sources,
         loaded,

@@ -151,7 +151,11 @@ impl Run<'_> {
                 Ok(_) if has_given_up => patience *= 2,
                 Err(_) if draft().is_some_and(|it| it.is_refused) => {}
                 Err(failure) if failure.code == ExitCode::NoIdentity => {
-                    return Err(failure.with_help(START_EMPTY));
+                    let unlisted = config.as_etcd.as_ref().map_or(
+                        "",
+                        |_| "; one that they do not list needs etcdctl member add",
+                    );
+                    return Err(failure.with_help([START_EMPTY, unlisted].concat()));
                 }
                 ended => return ended,
             }

@@ -19,6 +19,8 @@ pub(crate) struct AsEtcd {
     pub(crate) takes_over: bool,
     /// The trust without a shared secret.
     pub(crate) trust: Trust,
+    /// Whether members that the flags do not list may look for this one, even on loopback.
+    pub(crate) may_have_grown: bool,
     /// The token that all founders must have. `None` if the node must not found a cluster.
     pub(crate) founding_token: Option<String>,
 }

@@ -125,7 +125,7 @@ pub(super) fn boot(
     let turn_keys = kvd_core::driver::TURN_APPLY_KEYS;
     driver.step(Note::HasHelper { turn_keys }.into());
     if config.as_etcd.is_some() {
-        driver.step(Note::CampaignIfAlone.into());
+        driver.step(Note::StartedAsEtcd.into());
     }
     Ok(Booted {
         cluster,

@@ -133,6 +133,33 @@ impl Survivors {
         (!names.is_empty()).then(|| print::list(&names))
     }
 
+    /// Why members could not be asked.
+    pub(crate) fn unasked(&self) -> Vec<&str> {
+        let replies = self.answers.replies().into_iter();
+        replies
+            .filter_map(|(_, reply)| match reply {
+                Reply::NotAsked(why) => Some(why.as_str()),
+                _ => None,
+            })
+            .collect()
+    }
+
+    /// The listed addresses of all members but the node of the newest directory.
+    pub(crate) fn other_addresses(&self) -> impl Iterator<Item = &String> {
+        let others = self
+            .inquiry
+            .members()
+            .filter(|it| it.id != self.newest.owner.node);
+        let own = self
+            .inquiry
+            .members()
+            .find(|it| it.id == self.newest.owner.node);
+        // A member that this one has replaced had the same address.
+        others
+            .map(|it| &it.address)
+            .filter(move |it| Some(*it) != own.map(|own| &own.address))
+    }
+
     /// The command that starts the node of the newest directory.
     pub(crate) fn start_command(&self) -> String {
         let newest = &self.plan.newest().dir;

@@ -43,6 +43,13 @@ pub(crate) enum Peers {
     Certified(Box<PeerTls>, Foreign),
 }
 
+impl PeerTls {
+    /// Checks that the files can be read, and that the node's own certificate passes the rules.
+    pub fn check(&self) -> Result<(), CredentialError> {
+        Peers::load(self).map(drop)
+    }
+}
+
 impl Peers {
     fn load(tls: &PeerTls) -> Result<Peers, CredentialError> {
         let rules = PortRules {
@@ -57,6 +64,8 @@ impl Peers {
         if let Some(file) = &tls.revoked {
             files = files.with_revocation_lists(file)?;
         }
+        let own = files.own.as_ref().expect("it was just read");
+        check(tls, &files, &own.chain).map_err(|why| malformed("peers", why))?;
         Ok(Peers::Certified(tls.clone().into(), files))
     }
 
@@ -107,11 +116,7 @@ impl Credentials {
         mut self,
         tls: Option<&PeerTls>,
     ) -> Result<Credentials, CredentialError> {
-        let peers = Arc::new(tls.map_or(Ok(Peers::Anybody), Peers::load)?);
-        self.peers = Some(peers.clone());
-        peers
-            .owner(&self.for_quic().0)
-            .map_err(|why| malformed("peers", why))?;
+        self.peers = Some(Arc::new(tls.map_or(Ok(Peers::Anybody), Peers::load)?));
         Ok(self)
     }
 

@@ -176,8 +176,8 @@ pub enum Note {
     /// The log can take space from a reserve. Without this note the driver returns no
     /// [`Output::UseReserve`].
     HasReserve,
-    /// The only voter need not wait for its election timeout.
-    CampaignIfAlone,
+    /// The node has etcd's flags. The only voter campaigns at once, and no member is of an older release.
+    StartedAsEtcd,
     /// The caller has threads for [`Output::Apply`] and [`Output::Discard`]. Without this note the
     /// driver returns neither, and a turn takes as long as its entries need.
     HasHelper {

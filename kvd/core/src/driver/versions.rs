@@ -16,6 +16,8 @@ pub(super) struct Versions {
     announced: BTreeMap<NodeId, u16>,
     /// The term in which this node has proposed [`Command::BeginVersion8`].
     begun_in: Option<Term>,
+    /// The protocol that a member is known to have before its first link.
+    pub(super) least: u16,
 }
 
 impl Versions {
@@ -25,8 +27,7 @@ impl Versions {
 
     /// Whether a peer has announced a feature.
     pub(super) fn peer_knows(&self, peer: NodeId, feature: Feature) -> bool {
-        let protocol = self.announced.get(&peer);
-        protocol.is_some_and(|protocol| feature.is_known_by_peer(*protocol))
+        feature.is_known_by_peer(*self.announced.get(&peer).unwrap_or(&self.least))
     }
 
     /// Whether a peer has had a link since this node started.

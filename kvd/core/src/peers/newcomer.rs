@@ -78,6 +78,8 @@ pub struct Newcomer {
     settings: Settings,
     /// Describes the backup for a founding, or why it cannot be read. The caller keeps it current.
     pub backup: Option<Result<String, String>>,
+    /// Whether it listens for members before a founding even as the only one on loopback.
+    pub always_listens: bool,
     draft: Option<Draft>,
     plan: Option<Plan>,
     /// Since when its address leads to it, so that members can ask it.
@@ -117,6 +119,7 @@ impl Newcomer {
             draft: draft.filter(|it| !it.is_refused),
             settings,
             backup: None,
+            always_listens: false,
             plan: None,
             reachable_since: None,
             learned: BTreeSet::new(),

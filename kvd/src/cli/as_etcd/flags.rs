@@ -49,7 +49,7 @@ const TABLE: &[(Treatment, &str, &str)] = &[
     (
         Honoured,
         "initial-cluster= initial-cluster-state= initial-cluster-token=",
-        "All founders must start. An empty node replaces its former self.",
+        "All founders must start. If no other member is listed or runs, `new` founds.",
     ),
     (
         Honoured,
@@ -72,7 +72,7 @@ const TABLE: &[(Treatment, &str, &str)] = &[
         "peer-cert-file= peer-key-file= peer-trusted-ca-file= peer-client-cert-auth \
          peer-cert-allowed-cn= peer-cert-allowed-hostname= peer-crl-file= \
          peer-skip-client-san-verification",
-        "A certificate needs its listed host, serverAuth and clientAuth.",
+        "A certificate needs its listed host, and both usages. All peers need TLS, or none.",
     ),
     (
         Honoured,

@@ -11,15 +11,18 @@ use kvd_store::machine::Machines;
 
 use super::directory::Directory;
 use super::given::Given;
+use crate::cli::service::peer_port::is_forcing;
 use crate::config::Config;
-use crate::exit::Failure;
-use crate::offline::lost_quorum::{plan_for, recover};
+use crate::exit::{ExitCode, Failure};
+use crate::offline::lost_quorum::{Survivors, plan_for, recover};
 
 /// The flag, and the file that says that the last start had it.
 const NAME: &str = "force-new-cluster";
 
+/// Returns whether the flag acts at this start.
+///
 /// A refused start counts too. A service would otherwise repeat it until the others are away for a moment.
-pub(super) fn follow(given: &Given, dir: &Directory, config: &Config) -> Result<(), Failure> {
+pub(super) fn note_flag(given: &Given, dir: &Directory) -> Result<bool, Failure> {
     let (mark, data) = (dir.path.join(NAME), &dir.places.data);
     let failed = |error| Failure::storage(&mark, &error);
     let (is_given, was_given) = (given.is_on(NAME)?, mark.try_exists().map_err(failed)?);
@@ -29,7 +32,7 @@ pub(super) fn follow(given: &Given, dir: &Directory, config: &Config) -> Result<
                 "--{NAME} does nothing, because the last start had it too; to let it act, remove {mark:?}"
             );
         }
-        return Ok(());
+        return Ok(false);
     }
     if File::open(data.join(LOCK))
         .is_ok_and(|it| matches!(it.try_lock(), Err(TryLockError::WouldBlock)))
@@ -37,10 +40,7 @@ pub(super) fn follow(given: &Given, dir: &Directory, config: &Config) -> Result<
         return Err(IdentityError::InUse { dir: data.clone() }.into());
     }
     set_mark(&mark, is_given).map_err(failed)?;
-    match is_given && dir.has_data {
-        true => go_on_alone(data, config, &mark),
-        false => Ok(()),
-    }
+    Ok(is_given && dir.has_data)
 }
 
 fn set_mark(file: &Path, is_set: bool) -> io::Result<()> {
@@ -50,17 +50,30 @@ fn set_mark(file: &Path, is_set: bool) -> io::Result<()> {
     }
 }
 
-fn go_on_alone(data: &Path, config: &Config, mark: &Path) -> Result<(), Failure> {
+pub(super) fn go_on_alone(dir: &Directory, config: &Config) -> Result<(), Failure> {
+    let data = &dir.places.data;
     let survivors = plan_for(&[data.to_owned()], &Machines::new(), Some(config))?;
     if survivors.plan().has_quorum {
         tracing::info!("--{NAME} does nothing, because this node is the only voter");
         return Ok(());
     }
-    survivors.check_members().map_err(|failure| {
-        failure.with_help(format!(
-            "the next start is an ordinary one. To try again, stop the other members, and remove {mark:?}. \
-             Members that cannot be asked need `kvd recover apply {data:?} --abandon NAMES`"
-        ))
+    let again = format!(
+        "the next start is an ordinary one; to try again, remove {:?}",
+        dir.path.join(NAME)
+    );
+    if let Some(address) = rival(&survivors)? {
+        let what = format!("the member at {address} has --{NAME} too; nothing was changed");
+        return Err(Failure::new(ExitCode::Usage, what)
+            .with_help(format!("give the flag to only one member; {again}")));
+    }
+    survivors.check_members().map_err(|failure| match survivors.running() {
+        Some(names) => failure.with_help(format!("{again}, and stop {names}")),
+        None => failure.with_help(format!(
+            "{}; {again}. Only if they are gone for good: kvd recover apply {data:?} --confirm {} --abandon {}",
+            survivors.unasked().join(", "),
+            config.cluster.name,
+            survivors.plan().others().join(",")
+        )),
     })?;
     let excluded = survivors.plan().others().join(", ");
     let before = recover(survivors)?;
@@ -70,4 +83,19 @@ fn go_on_alone(data: &Path, config: &Config, mark: &Path) -> Result<(), Failure>
         "this node goes on alone; add the others with etcdctl member add, and start them empty"
     );
     Ok(())
+}
+
+/// A member that does the same, and so answers no question yet. Each opens its TCP port before it
+/// looks at the others, so of two members at least one gives up.
+fn rival(survivors: &Survivors) -> Result<Option<&String>, Failure> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    let runtime = runtime.map_err(|error| Failure::start("the runtime", &error))?;
+    let found = survivors
+        .other_addresses()
+        .find(|it| runtime.block_on(is_forcing(it)));
+    // A name service that does not answer must not hold up the start.
+    runtime.shutdown_background();
+    Ok(found)
 }

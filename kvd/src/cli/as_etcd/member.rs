@@ -21,6 +21,8 @@ pub(super) struct Member {
     /// The names and addresses that a newcomer begins with, its own among them.
     pub(super) listed: BTreeMap<String, String>,
     pub(super) may_found: bool,
+    /// Whether nothing names another member.
+    pub(super) is_alone: bool,
     pub(super) urls: Vec<String>,
 }
 
@@ -48,11 +50,12 @@ impl Member {
             listed = [(node.clone(), own.address())].into();
         }
         Ok(Member {
+            is_alone: listed.len() == 1 && given.list(LIST).len() <= 1,
             node,
             listen,
             listed,
             may_found,
-            has_tls: used(&listened).is_tls,
+            has_tls: listened.iter().any(|it| it.is_tls),
             urls: url::texts(&urls),
         })
     }

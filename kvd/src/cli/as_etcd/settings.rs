@@ -81,6 +81,7 @@ pub(super) fn translate(given: &Given, dir: &Directory) -> Result<(Sources, AsEt
             profile,
             takes_over: dir.etcd.is_some(),
             trust,
+            may_have_grown: member.listed.len() == 1 && given.has("initial-advertise-peer-urls"),
             founding_token: member.may_found.then(|| {
                 given
                     .text("initial-cluster-token")
@@ -92,10 +93,15 @@ pub(super) fn translate(given: &Given, dir: &Directory) -> Result<(Sources, AsEt
 }
 
 fn trust(given: &Given, member: &Member, layers: &Layers) -> Result<Trust, Failure> {
-    let trust = if member.has_tls {
-        ports::peer_trust(given)?
-    } else {
-        Trust::Anybody
+    let trust = match member.has_tls.then(|| ports::peer_trust(given)) {
+        Some(Err(failure)) if member.is_alone => {
+            tracing::warn!(
+                "this node admits no peer until it restarts: {}",
+                failure.what
+            );
+            Trust::Nobody
+        }
+        trust => trust.unwrap_or(Ok(Trust::Anybody))?,
     };
     let other = ["cluster.secret_file", "cluster.certs_dir"]
         .map(key)

@@ -127,12 +127,11 @@ async fn search(
         .draft()
         .filter(|_| !takeover.is_some_and(|it| it.is_open_to_etcd()));
     let mut newcomer = Newcomer::new(settings, draft);
-    if config
-        .as_etcd
-        .as_ref()
-        .is_some_and(|it| it.founding_token.is_none())
-    {
-        newcomer.hear_of(&[]);
+    if let Some(given) = &config.as_etcd {
+        newcomer.always_listens = given.may_have_grown;
+        if given.founding_token.is_none() {
+            newcomer.hear_of(&[]);
+        }
     }
     let search = Search {
         newcomer,

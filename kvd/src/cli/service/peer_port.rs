@@ -8,10 +8,14 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 const ANSWER: &str = "HTTP/1.0 501 Not Implemented\r\n\r\nThis is kvd, whose peers use UDP.\n";
-const PATIENCE: Duration = Duration::from_millis(500);
+const FORCING: &str = "It forces a new cluster.\n";
+const PATIENCE: Duration = Duration::from_secs(2);
+/// Callers are answered one at a time.
+const REQUEST_PATIENCE: Duration = Duration::from_millis(100);
 
 /// Answers until the process ends. The node works without it.
-pub(in crate::cli) fn answer(listen: SocketAddr) {
+pub(in crate::cli) fn answer(listen: SocketAddr, is_forcing: bool) {
+    let text = [ANSWER, if is_forcing { FORCING } else { "" }].concat();
     let serve = |listener: TcpListener| {
         std::thread::Builder::new()
             .name("kvd-peer-tcp".into())
@@ -19,7 +23,7 @@ pub(in crate::cli) fn answer(listen: SocketAddr) {
                 loop {
                     match listener.accept() {
                         // The caller may have left.
-                        Ok((stream, _)) => drop(reply(stream)),
+                        Ok((stream, _)) => drop(reply(stream, &text)),
                         Err(_) => std::thread::sleep(PATIENCE),
                     }
                 }
@@ -30,15 +34,15 @@ pub(in crate::cli) fn answer(listen: SocketAddr) {
     }
 }
 
-fn reply(mut stream: std::net::TcpStream) -> io::Result<usize> {
-    stream.write_all(ANSWER.as_bytes())?;
+fn reply(mut stream: std::net::TcpStream, text: &str) -> io::Result<usize> {
+    stream.write_all(text.as_bytes())?;
     // An unread request would reset the connection.
-    stream.set_read_timeout(Some(PATIENCE / 5))?;
+    stream.set_read_timeout(Some(REQUEST_PATIENCE))?;
     stream.read(&mut [0; 4096])
 }
 
-/// Why a peer does not answer over UDP; `None` if it does not over TCP either.
-pub(super) async fn cause(address: &str) -> Option<&'static str> {
+/// The answer at an address, if there is any.
+async fn ask(address: &str) -> Option<String> {
     let ask = async {
         let (mut stream, mut answer) = (TcpStream::connect(address).await.ok()?, Vec::new());
         stream
@@ -47,11 +51,20 @@ pub(super) async fn cause(address: &str) -> Option<&'static str> {
             .ok()?;
         // A server with TLS may reset the connection.
         let _ = stream.take(1024).read_to_end(&mut answer).await;
-        Some(answer)
+        Some(String::from_utf8_lossy(&answer).into_owned())
     };
-    let answer = tokio::time::timeout(PATIENCE, ask).await.ok()??;
-    Some(match &*String::from_utf8_lossy(&answer) {
-        ANSWER => {
+    tokio::time::timeout(PATIENCE, ask).await.ok()?
+}
+
+/// Whether the process at an address has begun with a forced recovery.
+pub(in crate::cli) async fn is_forcing(address: &str) -> bool {
+    ask(address).await.is_some_and(|it| it.ends_with(FORCING))
+}
+
+/// Why a peer does not answer over UDP; `None` if it does not over TCP either.
+pub(super) async fn cause(address: &str) -> Option<&'static str> {
+    Some(match ask(address).await? {
+        text if text.starts_with(ANSWER) => {
             "kvd answers there over TCP, but not over UDP; open or publish the port for UDP too"
         }
         text if text.contains("etcdserver") => {

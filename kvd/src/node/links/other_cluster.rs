@@ -21,7 +21,7 @@ pub(crate) struct OtherCluster(Option<u64>);
 impl OtherCluster {
     pub(crate) fn meet(&mut self, shared: &mut Shared, node: &Identity, remote: SocketAddr) {
         let alarm = format!(
-            "{}: {} at {} belongs to cluster {}, and has the same secret or CA; stop the nodes of \
+            "{}: {} at {} belongs to cluster {}, and is trusted here; stop the nodes of \
              the wrong cluster, and empty their directories",
             Phrase::OtherCluster.text(),
             node.name(),

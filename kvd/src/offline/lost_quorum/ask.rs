@@ -88,6 +88,13 @@ impl Inquiry {
         })
     }
 
+    pub(super) fn members(&self) -> impl Iterator<Item = &MemberAddress> {
+        self.places
+            .iter()
+            .filter(|it| !it.is_hint)
+            .map(|it| &it.member)
+    }
+
     /// Asks all members at once, and then those that they name.
     ///
     /// # Errors

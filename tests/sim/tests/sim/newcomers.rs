@@ -41,6 +41,11 @@ fn the_same_holds_under_etcds_flags() {
     );
 }
 
+#[test]
+fn founder_that_no_leader_has_met_is_replaced_under_etcds_flags() {
+    assert_eq!(World::new(77).with_etcds_flags().run()["healed"], 1);
+}
+
 /// Each of the `events` must occur.
 fn run_seeds(world: fn(u64) -> World, events: &[&str]) {
     let seeds = Vec::from_iter(seeds());

@@ -1,5 +1,7 @@
 //! Stores settings and facts about the surroundings.
 
+use kvd_api::feature::Feature;
+
 use crate::driver::time::UnixTime;
 use crate::driver::{Driver, Note, memory};
 
@@ -42,7 +44,8 @@ impl Driver {
             Note::Outgrown => replica.memory.is_outgrown = true,
             Note::OtherWatchers(count) => self.watches.others = count,
             Note::Leaving => replica.is_leaving = true,
-            Note::CampaignIfAlone => {
+            Note::StartedAsEtcd => {
+                replica.versions.least = Feature::AS_ETCD.peer.into();
                 if replica.node.configuration().voters.len() == 1 {
                     replica.node.campaign();
                 }

@@ -282,7 +282,7 @@ fn successor(
         .find(|it| evidence.check_holds(it).is_ok())
         .ok_or_else(|| Refusal::MembersRefused {
             why: format!(
-                "no member named {} is listed, and none waits at {}; run etcdctl member add",
+                "no member named {} has first started at {}, and none waits there; remove any member with that URL, and run etcdctl member add",
                 new.name, new.address
             ),
         })

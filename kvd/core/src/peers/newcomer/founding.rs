@@ -45,7 +45,7 @@ impl Newcomer {
             Ok(address) => address.ip().is_loopback(),
             Err(_) => address.starts_with("localhost:"),
         };
-        is_loopback && self.settings.listed.len() == 1
+        is_loopback && self.settings.listed.len() == 1 && !self.always_listens
     }
 
     /// The replies of the listed nodes, if they all answer, and nobody else does or might.

@@ -22,7 +22,7 @@ pub(super) fn explain(wait: &Wait, round: &Round) -> String {
             seeds(round)
         ),
         Wait::NoMember(node) => format!(
-            "{node} has the state `existing` or has heard of a cluster, but no member answers: {:?}. A new member needs etcdctl member add first",
+            "{node} has the state `existing` or has heard of a cluster, but no member answers: {:?}. A new member needs etcdctl member add first, and a restore needs the snapshot at all members",
             silences(round)
         ),
         other => other.to_string(),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use kvd::driver::{ClientId, Input, TICK_MS};
+use kvd::driver::{ClientId, Input, Note, TICK_MS};
 use kvd::kv::command::{Command, Op, RangeQuery, command_crc};
 use kvd::kv::envelope::SessionRef;
 use kvd::wire::peer::{PEER_VERSION, PeerMessage};
@@ -284,6 +284,9 @@ impl World {
         }
         if *slow_until <= self.now {
             node.sync();
+        }
+        if self.flags.is_some() && node.driver.ticks() == 0 {
+            node.driver.step(Note::StartedAsEtcd.into());
         }
         node.tick();
         for (to, message) in node.outbox.drain(..) {

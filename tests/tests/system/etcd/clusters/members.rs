@@ -1,5 +1,6 @@
 //! Members are added, lost and removed.
 
+use kvd_tests::eventually;
 use rustix::process::Signal;
 
 use super::{Site, with_site};
@@ -99,5 +100,43 @@ fn forced_cluster_is_made_once() {
             site.run("ctl 2 get a; ctl 1 member list | wc -l"),
             "a\n1\n2\n"
         );
+    });
+}
+
+#[test]
+fn flag_on_all_members_forces_at_most_one_cluster() {
+    with_site(|site| {
+        drop(site.found(""));
+        // Each waits for the others, as behind a firewall.
+        site.run("iptables -A INPUT -p udp -j DROP");
+        let mut nodes = [1, 2, 3].map(|n| site.spawn(n, "--force-new-cluster"));
+        let recovered = || site.run("find . -name 'before-recovery*'").lines().count();
+        eventually("three decisions", || {
+            nodes.iter_mut().filter_map(|it| it.status()).count() + recovered() >= 3
+        });
+        assert!(recovered() <= 1);
+    });
+}
+
+#[test]
+fn first_member_on_loopback_finds_the_cluster_that_grew_from_it() {
+    with_site(|site| {
+        let url = |n| format!("http://127.0.0.{n}:2380");
+        let flags = |n, others: &str| {
+            format!(
+                "--listen-peer-urls {0} --initial-advertise-peer-urls {0} --initial-cluster Node.{n}={0}{others}",
+                url(n)
+            )
+        };
+        let first = site.start(1, &flags(1, ""));
+        let _others = [2, 3].map(|n| {
+            site.until(&format!("ctl 1 member add x --peer-urls {}", url(n)));
+            site.start(n, &flags(n, &format!(",Node.1={} {EXISTING}", url(1))))
+        });
+        site.wait_for_voters(3);
+        drop(first);
+        site.until("rm -rf d1; ctl 2 put a 1");
+        let _first = site.start(1, &flags(1, ""));
+        assert_eq!(site.run("ctl 1 get a"), "a\n1\n");
     });
 }

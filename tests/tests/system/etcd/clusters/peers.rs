@@ -165,3 +165,36 @@ fn usual_mistakes_name_their_cause_and_leave_the_directory_to_etcd() {
         assert_eq!(real.run("ctl 3 put a 1"), "OK\n");
     });
 }
+
+#[test]
+fn single_member_with_unusable_certificates_serves_and_admits_no_peer() {
+    with_tls(|site| {
+        let _first = site.start(1, &format!("{} --initial-cluster=", showing("client")));
+        site.spawn(2, "--peer-auto-tls")
+            .wait_for_note("UnknownIssuer");
+    });
+}
+
+#[test]
+fn port_of_plain_peers_serves_no_client() {
+    with_site(|site| {
+        let _first = site.start(1, "--initial-cluster=");
+        let authority = Authority::create(ClusterId::NONE, "test", 1).unwrap();
+        let client = authority
+            .client_credentials("root")
+            .unwrap()
+            .with_newcomers()
+            .with_foreign_peers(None)
+            .unwrap();
+        let asked = open_runtime().block_on(raft_net::ask(
+            "10.9.9.1:2380",
+            &client,
+            Default::default(),
+            kvd_tests::PATIENCE,
+        ));
+        assert!(
+            format!("{asked:?}").contains("serves only nodes"),
+            "{asked:?}"
+        );
+    });
+}
