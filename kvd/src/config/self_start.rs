@@ -33,8 +33,6 @@ pub enum Trust {
     Hosts(Box<raft_net::PeerTls>),
     /// Peers are not authenticated, as in etcd without TLS. No client is admitted.
     Anybody,
-    /// A secret that never leaves this process, so no other one can connect.
-    Nobody,
 }
 
 fn is_chosen(settings: &Settings) -> bool {

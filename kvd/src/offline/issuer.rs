@@ -92,7 +92,7 @@ impl Issuer {
         match &self.trust {
             Trust::Secret(path) | Trust::Mounted(path) => path,
             Trust::Hosts(tls) => &tls.certificate,
-            Trust::Anybody | Trust::Nobody => Path::new("a secret in memory"),
+            Trust::Anybody => Path::new("a secret in memory"),
         }
     }
 
@@ -106,7 +106,7 @@ impl Issuer {
                 .chain(&tls.revoked)
                 .cloned()
                 .collect(),
-            Trust::Anybody | Trust::Nobody => Vec::new(),
+            Trust::Anybody => Vec::new(),
         }
     }
 
@@ -149,7 +149,6 @@ impl Issuer {
             }
             Trust::Hosts(tls) => own()?.with_foreign_peers(Some(tls)),
             Trust::Anybody => own()?.with_foreign_peers(None),
-            Trust::Nobody => own(),
             Trust::Mounted(dir) => {
                 let [ca, certificate, key] = MOUNTED.map(|name| dir.join(name));
                 Credentials::load_as(
@@ -183,7 +182,7 @@ impl Issuer {
                 "give it mode 0600, or mode 0440 with node.access = \"group\"; on a share without \
                  Unix modes, set node.access = \"any\""
             }
-            (_, Trust::Anybody | Trust::Nobody) => return error.into(),
+            (_, Trust::Anybody) => return error.into(),
             (_, Trust::Hosts(_)) => "check the flags that begin with --peer",
             (_, Trust::Secret(_)) => {
                 "`kvd secret FILE` makes a secret; all nodes need the same one"

@@ -43,13 +43,6 @@ pub(crate) enum Peers {
     Certified(Box<PeerTls>, Foreign),
 }
 
-impl PeerTls {
-    /// Checks that the files can be read, and that the node's own certificate passes the rules.
-    pub fn check(&self) -> Result<(), CredentialError> {
-        Peers::load(self).map(drop)
-    }
-}
-
 impl Peers {
     fn load(tls: &PeerTls) -> Result<Peers, CredentialError> {
         let rules = PortRules {
@@ -61,11 +54,12 @@ impl Peers {
         let mut files = Foreign::exclusive(rules)
             .with_authorities(&tls.ca)?
             .with_certificate(&tls.certificate, &tls.key, Access::Any)?;
+        let own = files.own.as_ref().expect("it was just read");
+        check(tls, &files, &own.chain).map_err(|why| malformed("peers", why))?;
+        // After that check: a list must also count if it has the node's own certificate.
         if let Some(file) = &tls.revoked {
             files = files.with_revocation_lists(file)?;
         }
-        let own = files.own.as_ref().expect("it was just read");
-        check(tls, &files, &own.chain).map_err(|why| malformed("peers", why))?;
         Ok(Peers::Certified(tls.clone().into(), files))
     }
 

@@ -3,6 +3,7 @@
 use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::Path;
+use std::time::Duration;
 
 use kvd_client::durable_file;
 use kvd_core::storage::data_dir::LOCK;
@@ -11,13 +12,16 @@ use kvd_store::machine::Machines;
 
 use super::directory::Directory;
 use super::given::Given;
-use crate::cli::service::peer_port::is_forcing;
+use crate::cli::service::peer_port::{self, FORCING};
 use crate::config::Config;
 use crate::exit::{ExitCode, Failure};
 use crate::offline::lost_quorum::{Survivors, plan_for, recover};
 
 /// The flag, and the file that says that the last start had it.
 const NAME: &str = "force-new-cluster";
+
+/// How long a node that has met a rival stays, so that the rival gives up too. Either may lack writes.
+const LINGER: Duration = Duration::from_secs(10);
 
 /// Returns whether the flag acts at this start.
 ///
@@ -61,12 +65,17 @@ pub(super) fn go_on_alone(dir: &Directory, config: &Config) -> Result<(), Failur
         "the next start is an ordinary one; to try again, remove {:?}",
         dir.path.join(NAME)
     );
-    if let Some(address) = rival(&survivors)? {
+    let listening = listening(&survivors)?;
+    if let Some((address, _)) = listening
+        .iter()
+        .find(|(_, answer)| answer.ends_with(FORCING))
+    {
+        std::thread::sleep(LINGER);
         let what = format!("the member at {address} has --{NAME} too; nothing was changed");
         return Err(Failure::new(ExitCode::Usage, what)
             .with_help(format!("give the flag to only one member; {again}")));
     }
-    survivors.check_members().map_err(|failure| match survivors.running() {
+    survivors.check_members().map_err(|failure| match survivors.running().or(listening.first().map(|(address, _)| format!("the member at {address}"))) {
         Some(names) => failure.with_help(format!("{again}, and stop {names}")),
         None => failure.with_help(format!(
             "{}; {again}. Only if they are gone for good: kvd recover apply {data:?} --confirm {} --abandon {}",
@@ -85,16 +94,16 @@ pub(super) fn go_on_alone(dir: &Directory, config: &Config) -> Result<(), Failur
     Ok(())
 }
 
-/// A member that does the same, and so answers no question yet. Each opens its TCP port before it
-/// looks at the others, so of two members at least one gives up.
-fn rival(survivors: &Survivors) -> Result<Option<&String>, Failure> {
+/// The addresses of the members that answer over TCP, with their answers. A member that forces answers
+/// only there. Each opens that port before it asks, so of two such members at least one gives up.
+fn listening(survivors: &Survivors) -> Result<Vec<(String, String)>, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build();
     let runtime = runtime.map_err(|error| Failure::start("the runtime", &error))?;
-    let found = survivors
-        .other_addresses()
-        .find(|it| runtime.block_on(is_forcing(it)));
+    let ask =
+        |address: &String| Some((address.clone(), runtime.block_on(peer_port::ask(address))?));
+    let found = survivors.other_addresses().filter_map(ask).collect();
     // A name service that does not answer must not hold up the start.
     runtime.shutdown_background();
     Ok(found)

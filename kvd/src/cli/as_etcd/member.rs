@@ -21,8 +21,6 @@ pub(super) struct Member {
     /// The names and addresses that a newcomer begins with, its own among them.
     pub(super) listed: BTreeMap<String, String>,
     pub(super) may_found: bool,
-    /// Whether nothing names another member.
-    pub(super) is_alone: bool,
     pub(super) urls: Vec<String>,
 }
 
@@ -50,7 +48,6 @@ impl Member {
             listed = [(node.clone(), own.address())].into();
         }
         Ok(Member {
-            is_alone: listed.len() == 1 && given.list(LIST).len() <= 1,
             node,
             listen,
             listed,

@@ -139,18 +139,18 @@ pub(super) fn peer_trust(given: &Given) -> Result<Trust, Failure> {
     ) {
         (Some(certificate), Some(key), Some(ca)) => {
             let checks_origin = !given.is_on("peer-skip-client-san-verification")?;
-            let tls = PeerTls {
-                ca,
-                certificate,
-                key,
-                revoked,
-                names,
-                hosts,
-                checks_origin,
-            };
-            tls.check()
-                .map_err(|error| Failure::from(error).in_file(&tls.certificate))?;
-            Ok(Trust::Hosts(tls.into()))
+            Ok(Trust::Hosts(
+                PeerTls {
+                    ca,
+                    certificate,
+                    key,
+                    revoked,
+                    names,
+                    hosts,
+                    checks_origin,
+                }
+                .into(),
+            ))
         }
         (None, None, None) if given.is_on("peer-auto-tls")? && !restricts => Ok(Trust::Anybody),
         _ => Err(refusal(

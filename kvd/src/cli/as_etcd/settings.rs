@@ -93,15 +93,9 @@ pub(super) fn translate(given: &Given, dir: &Directory) -> Result<(Sources, AsEt
 }
 
 fn trust(given: &Given, member: &Member, layers: &Layers) -> Result<Trust, Failure> {
-    let trust = match member.has_tls.then(|| ports::peer_trust(given)) {
-        Some(Err(failure)) if member.is_alone => {
-            tracing::warn!(
-                "this node admits no peer until it restarts: {}",
-                failure.what
-            );
-            Trust::Nobody
-        }
-        trust => trust.unwrap_or(Ok(Trust::Anybody))?,
+    let trust = match member.has_tls {
+        true => ports::peer_trust(given)?,
+        false => Trust::Anybody,
     };
     let other = ["cluster.secret_file", "cluster.certs_dir"]
         .map(key)

@@ -8,7 +8,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 const ANSWER: &str = "HTTP/1.0 501 Not Implemented\r\n\r\nThis is kvd, whose peers use UDP.\n";
-const FORCING: &str = "It forces a new cluster.\n";
+/// Ends the answer of a process that has begun with a forced recovery.
+pub(in crate::cli) const FORCING: &str = "It forces a new cluster.\n";
 const PATIENCE: Duration = Duration::from_secs(2);
 /// Callers are answered one at a time.
 const REQUEST_PATIENCE: Duration = Duration::from_millis(100);
@@ -42,7 +43,7 @@ fn reply(mut stream: std::net::TcpStream, text: &str) -> io::Result<usize> {
 }
 
 /// The answer at an address, if there is any.
-async fn ask(address: &str) -> Option<String> {
+pub(in crate::cli) async fn ask(address: &str) -> Option<String> {
     let ask = async {
         let (mut stream, mut answer) = (TcpStream::connect(address).await.ok()?, Vec::new());
         stream
@@ -54,11 +55,6 @@ async fn ask(address: &str) -> Option<String> {
         Some(String::from_utf8_lossy(&answer).into_owned())
     };
     tokio::time::timeout(PATIENCE, ask).await.ok()?
-}
-
-/// Whether the process at an address has begun with a forced recovery.
-pub(in crate::cli) async fn is_forcing(address: &str) -> bool {
-    ask(address).await.is_some_and(|it| it.ends_with(FORCING))
 }
 
 /// Why a peer does not answer over UDP; `None` if it does not over TCP either.

@@ -12,8 +12,8 @@ const LINES: &str = "
     ETCD_CLIENT_CERT_AUTH=yes etcd $PORTS | 78 | ETCD_CLIENT_CERT_AUTH must be true or false
     etcd $PORTS --initial-cluster=default=http://a:1,b:1 | 78 | is not NAME=
     etcd $PORTS --initial-cluster=default=http://a:1,Default=http://b:1 | 78 | the same first
-    etcd $PORTS --initial-cluster=default=https://a:1,b=https://b:1 --listen-peer-urls=https://$PEERS | 78 | needs --peer-cert-file
-    etcd $PORTS --initial-cluster=default=https://a:1,b=https://b:1 --listen-peer-urls=https://$PEERS --peer-auto-tls --peer-cert-allowed-cn=a | 78 | only --peer-auto-tls
+    etcd $PORTS --listen-peer-urls=https://$PEERS | 78 | needs --peer-cert-file
+    etcd $PORTS --listen-peer-urls=https://$PEERS --peer-auto-tls --peer-cert-allowed-cn=a | 78 | only --peer-auto-tls
     etcd $PORTS --initial-cluster=b=http://b:1 | 78 | does not list this member
     etcd $PORTS --initial-cluster-state=existing | 78 | has no data
     etcd $PORTS --discovery-srv=example.org | 78 | no discovery

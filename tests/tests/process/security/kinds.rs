@@ -36,7 +36,7 @@ struct Row {
 macro_rules! kinds {
     ($($kind:ident: $trust:pat => $row:expr,)*) => {
         /// A new kind of trust fails to compile until it has a row. `Nobody` has no clients.
-        const _: fn(Option<Trust>) = |trust| match trust { $($trust => {})* Some(Trust::Hosts(_) | Trust::Anybody | Trust::Nobody) => {} };
+        const _: fn(Option<Trust>) = |trust| match trust { $($trust => {})* Some(Trust::Hosts(_) | Trust::Anybody) => {} };
         $(kinds!(@tests $kind, $row,
             leaked_key_stays_out_by_the_guide,
             revocation_that_knows_no_key_fails,

@@ -1,6 +1,5 @@
 //! Members are added, lost and removed.
 
-use kvd_tests::eventually;
 use rustix::process::Signal;
 
 use super::{Site, with_site};
@@ -104,17 +103,13 @@ fn forced_cluster_is_made_once() {
 }
 
 #[test]
-fn flag_on_all_members_forces_at_most_one_cluster() {
+fn flag_on_all_members_forces_no_cluster() {
     with_site(|site| {
         drop(site.found(""));
         // Each waits for the others, as behind a firewall.
         site.run("iptables -A INPUT -p udp -j DROP");
         let mut nodes = [1, 2, 3].map(|n| site.spawn(n, "--force-new-cluster"));
-        let recovered = || site.run("find . -name 'before-recovery*'").lines().count();
-        eventually("three decisions", || {
-            nodes.iter_mut().filter_map(|it| it.status()).count() + recovered() >= 3
-        });
-        assert!(recovered() <= 1);
+        assert_eq!(nodes.each_mut().map(|it| it.end()), [Some(2); 3]);
     });
 }
 

@@ -167,11 +167,17 @@ fn usual_mistakes_name_their_cause_and_leave_the_directory_to_etcd() {
 }
 
 #[test]
-fn single_member_with_unusable_certificates_serves_and_admits_no_peer() {
+fn revoked_members_refuse_each_other() {
     with_tls(|site| {
-        let _first = site.start(1, &format!("{} --initial-cluster=", showing("client")));
-        site.spawn(2, "--peer-auto-tls")
-            .wait_for_note("UnknownIssuer");
+        let ca = "openssl ca -config ca.cnf -cert ca.pem -keyfile ca.key -md sha256";
+        let publish = format!("{ca} -gencrl -crldays 1 -out crl.pem");
+        site.run(&format!("printf '[ca]\ndefault_ca=ca\ndatabase=index\nunique_subject=no' >ca.cnf; touch index; {publish}"));
+        let [_first, second, _third] = site.found(&format!("{TLS} --peer-crl-file crl.pem"));
+        site.run(&format!(
+            "{ca} -revoke 2.pem; {ca} -revoke 3.pem; {publish}"
+        ));
+        second.wait_for_note("certificates reloaded");
+        site.until("! ctl 2 put a 1 --command-timeout 3s");
     });
 }
 
