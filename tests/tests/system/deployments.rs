@@ -9,6 +9,7 @@ mod writer;
 
 use std::path::Path;
 use std::process::Command;
+use std::sync::Once;
 
 use kvd_tests::{
     Ran, Typed, binaries, build_tool, run_build, run_command, scratch_root, target_dir,
@@ -105,9 +106,14 @@ fn has_etcd_files() -> bool {
             skip(&missing);
             return false;
         }
-        run_build(
-            build_tool(format!("{ROOT}/deploy/etcd-files")).arg(target_dir().join("etcd-image")),
-        );
+        // Tests that run side by side share the directory.
+        static BUILT: Once = Once::new();
+        BUILT.call_once(|| {
+            drop(run_build(
+                build_tool(format!("{ROOT}/deploy/etcd-files"))
+                    .arg(target_dir().join("etcd-image")),
+            ))
+        });
     }
     true
 }

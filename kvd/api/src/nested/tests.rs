@@ -112,6 +112,16 @@ fn bytes_of_the_other_changes_stay() {
     assert_eq!(bytes(EtcdChange::Compact { revision: 7 }), [6, 12, 1, 7]);
     assert_eq!(bytes(alarm), [6, 12, 2, 2, 1, 1]);
     assert_eq!(bytes(EtcdChange::RaiseRevision { to: 7 }), [6, 12, 3, 7]);
+    let label = Box::new(crate::etcd::Label {
+        name: "n".into(),
+        peer_urls: vec!["p".into()],
+        client_urls: Vec::new(),
+    });
+    assert_eq!(
+        bytes(EtcdChange::Label { member: 9, label }),
+        [8, 12, 6, 9, 1, b'n', 1, 1, b'p', 0]
+    );
+    assert_eq!(bytes(EtcdChange::Vacate { member: 9 }), [8, 12, 7, 9]);
 }
 
 /// The sessions in a snapshot contain them.

@@ -8,7 +8,7 @@ use crate::protocol::{Request, Response};
 /// The variants from a number on, each with its fields in order and all of them zero or empty.
 fn variants<T: DeserializeOwned + fmt::Debug>(first: u8) -> Vec<(String, Vec<u8>)> {
     let of_kind = |kind: u8| {
-        let bytes = [&[kind][..], &[0; 64]].concat();
+        let bytes = [&[kind][..], &[0; 96]].concat();
         let (value, rest) = postcard::take_from_bytes::<T>(&bytes).ok()?;
         Some((
             format!("{value:?}"),
