@@ -299,7 +299,7 @@ impl Endpoint {
         }
     }
 
-    /// Lets the hosts of these addresses ask with an ordinary certificate, as those of peers may.
+    /// Sets the addresses, beside the peers, whose hosts may ask with an ordinary certificate.
     #[doc(hidden)]
     pub fn set_askers(&self, addresses: BTreeSet<String>) {
         self.shared.askers.store(addresses.into());

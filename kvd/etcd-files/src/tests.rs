@@ -1,4 +1,4 @@
-//! Files of our own writer, whole and damaged. The system tier has those of a real etcd.
+//! Reads whole and damaged files from our own writer. The system tier reads files from a real etcd.
 
 use std::io;
 use std::time::{Duration, Instant};

@@ -179,7 +179,7 @@ impl Logins {
         let entry = rights.table().users.get(user);
         let own = entry.and_then(|entry| entry.password.clone());
         let has_no_password = entry.is_some() && own.is_none();
-        // A blank hash takes as long as a real one, so the time does not tell who exists.
+        // A blank hash takes as long as the first user's. The time tells only of users with another cost.
         let blank = || {
             rights
                 .table()

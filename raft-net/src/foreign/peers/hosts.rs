@@ -22,7 +22,7 @@ pub(crate) fn is_for(
     peer_certificate(connection).is_ok_and(|it| is_valid_for(&it, host))
 }
 
-/// Whether the node that has dialled may be one of those at these addresses.
+/// Whether the certificate and the origin of a dialler fit one of these addresses.
 pub(crate) async fn is_from(
     shared: &Shared,
     connection: &quinn::Connection,
