@@ -18,6 +18,14 @@ const OVERFLOWING: &str = "[...document.querySelectorAll('body *')].filter((it) 
     return width && (left < frame.left - 1 || right > frame.right + 1);
 }).map((it) => it.outerHTML.slice(0, 200))";
 
+/// Chromium ends its requests whenever a network interface of the machine changes.
+const FIRST_READS_FAIL: &str = "{ const [real, known] = [fetch, new Set()];
+    fetch = async (link, options) => {
+        if (known.has(link)) return real(link, options);
+        known.add(link);
+        throw new TypeError('the network has changed');
+    }; }";
+
 fn open(node: &NodeProcess) -> Tab {
     Tab::open(&format!("http://{}/", node.http), PHONE_WIDTH)
 }
@@ -130,6 +138,7 @@ fn keys_are_listed_in_pages_with_their_history_and_stay_text() {
     }
     let mut tab = open(&cluster.nodes[0]);
     tab.wait_for_text("#list li", MARKUP);
+    tab.value(FIRST_READS_FAIL);
     tab.click("#list button");
     tab.wait_for_text("#history li:nth-child(1)", "last\\u{202e}");
     tab.wait_for_text("#history li:nth-child(3)", MARKUP);

@@ -132,7 +132,8 @@ impl Tab {
     }
 
     pub(crate) fn click(&mut self, selector: &str) {
-        self.wait_until(&format!("{}.click(), true", element(selector)));
+        let it = element(selector);
+        self.wait_until(&format!("!{it}.disabled && ({it}.click(), true)"));
     }
 }
 

@@ -49,9 +49,11 @@ class Pager {
   #links = [];
   #next = null;
   #lastAsked = 0;
-  isBusy = false;
-  hasFailed = false;
-  bytes = 0;
+  #isBusy = false;
+  #hasFailed = false;
+  #bytes = 0;
+  // How far the node was at the last refresh.
+  #seen = null;
 
   constructor(id, rowsOf, noteOf) {
     Object.assign(this, { list: $(id), rowsOf, noteOf });
@@ -67,19 +69,19 @@ class Pager {
   // Empties the list, and ignores the answers that are under way.
   close(note) {
     this.#lastAsked++;
-    [this.#links, this.isBusy, this.hasFailed] = [[], false, false];
+    [this.#links, this.#isBusy, this.#hasFailed] = [[], false, false];
     fill(this.list, []);
     say(this.note, note);
     this.note.className = "faint";
     this.back.disabled = this.forward.disabled = true;
   }
 
-  get canRefresh() {
-    return this.#links.length === 1 && !this.isBusy && this.bytes <= REFRESH_BYTES_MAX;
-  }
-
-  refresh(link = this.#links[0]) {
-    if (this.canRefresh) this.#load([link]);
+  // Reads any page again that has failed, and the first one if the node has moved on.
+  refresh(seen, firstLink = this.#links[0]) {
+    const isOld = seen !== this.#seen && this.#links.length === 1 && this.#bytes <= REFRESH_BYTES_MAX;
+    if (this.#isBusy || !(isOld || this.#hasFailed)) return;
+    this.#seen = seen;
+    this.#load([firstLink, ...this.#links.slice(1)]);
   }
 
   async #turnTo(links) {
@@ -89,11 +91,11 @@ class Pager {
 
   async #load(links) {
     const asked = ++this.#lastAsked;
-    this.isBusy = true;
+    this.#isBusy = true;
     const { answer, bytes, error } = await readPage(links.at(-1));
     if (asked !== this.#lastAsked) return;
-    [this.#links, this.#next, this.bytes, this.isBusy] = [links, answer?.next, bytes, false];
-    this.hasFailed = !answer;
+    [this.#links, this.#next, this.#bytes, this.#isBusy] = [links, answer?.next, bytes, false];
+    this.#hasFailed = !answer;
     fill(this.list, answer ? this.rowsOf(answer) : []);
     say(this.note, answer ? this.noteOf(answer, links.at(-1)) : `Not read: ${error.message}`);
     this.note.className = answer ? "faint" : "trouble";
@@ -108,8 +110,6 @@ const browser = {
   items: [],
   chosen: null,
   isLocal: false,
-  // How far the node was when the list was last read, and when that was.
-  seen: null,
   refreshedAt: 0,
 };
 
@@ -180,11 +180,10 @@ function browseFrom(prefix) {
 function followKeys(view) {
   browser.isLocal = view.health.state === "unavailable";
   const seen = `${browser.isLocal} ${view.nodes.find((node) => node.name === view.node)?.last_applied}`;
-  const isDue = performance.now() - browser.refreshedAt >= REFRESH_MS;
-  if (!isDue || !keyPages.canRefresh || (seen === browser.seen && !keyPages.hasFailed)) return;
-  keyPages.refresh(listLink());
-  if (!browser.isLocal) historyPages.refresh();
-  Object.assign(browser, { seen, refreshedAt: performance.now() });
+  if (performance.now() - browser.refreshedAt < REFRESH_MS) return;
+  browser.refreshedAt = performance.now();
+  keyPages.refresh(seen, listLink());
+  if (!browser.isLocal) historyPages.refresh(seen);
 }
 
 $("search").addEventListener("submit", (event) => {
