@@ -32,8 +32,8 @@ pub struct ClusterBuilder {
 impl Default for ClusterBuilder {
     fn default() -> ClusterBuilder {
         // On a machine that is busy with other tests, processes are delayed by more than the
-        // default timeouts allow. And segments of 64 MiB, which every node fills with zeros in
-        // advance, would be most of its writes.
+        // default timeouts allow. And segments of 64 MiB, which every node reserves in advance,
+        // would take most of the space.
         let settings = vec![
             ("raft", "heartbeat", "100ms".into()),
             ("raft", "election_timeout", "1s".into()),

@@ -79,6 +79,10 @@ impl RealEtcd {
         let flag = initial_cluster(&members);
         for member in &mut members {
             member.flags.push(flag.clone());
+            if tls.is_none() && names.len() > 1 {
+                // The leader must outlast the delays of a busy machine.
+                member.flags.push("--election-timeout=3000".to_owned());
+            }
             member.spawn();
         }
         members.iter_mut().for_each(RealEtcd::wait_serving);

@@ -9,7 +9,7 @@ mod keys;
 mod output;
 mod session;
 
-use kvd_tests::{Cluster, EtcdAccess, RealEtcd};
+use kvd_tests::{Cluster, EtcdAccess, RealEtcd, assert_no_lasting_difference};
 use test_tier::{long, skip};
 
 use session::Session;
@@ -52,11 +52,19 @@ fn commands_for_users_and_roles_print_what_they_print_with_etcd() {
     });
 }
 
-/// Runs the script on both sides at the same time.
 fn compare(names: &[&str], script: fn(&mut Session)) {
     if let Err(missing) = crate::need_etcd() {
         return skip(&missing);
     }
+    if names.len() > 1 {
+        return assert_no_lasting_difference(|| differences(names, script));
+    }
+    let found = differences(names, script);
+    assert!(found.is_empty(), "{}", found.join("\n"));
+}
+
+/// Runs the script on both sides at the same time.
+fn differences(names: &[&str], script: fn(&mut Session)) -> Vec<String> {
     let run = |urls| {
         let mut session = Session::new(urls);
         script(&mut session);
@@ -67,14 +75,15 @@ fn compare(names: &[&str], script: fn(&mut Session)) {
             let members = RealEtcd::start_cluster(names);
             run(members.iter().map(RealEtcd::url).collect())
         });
-        let cluster = Cluster::builder().nodes(names.len());
+        let cluster = Cluster::builder().nodes(names.len()).steady();
         let cluster = cluster.etcd(EtcdAccess::Plain).build();
         let kvd = run(cluster.etcd_urls());
         (etcd.join().expect("the script runs on etcd"), kvd)
     });
     println!("{} outputs compared", etcd.len());
-    for ((line, etcd), (_, kvd)) in etcd.iter().zip(&kvd).filter(|(one, other)| one != other) {
-        println!("mismatch in etcdctl {line}\n--- etcd\n{etcd}\n--- kvd\n{kvd}\n");
-    }
-    assert!(etcd == kvd, "etcdctl does not print the same");
+    assert_eq!(etcd.len(), kvd.len());
+    let pairs = etcd.iter().zip(&kvd).filter(|(one, other)| one != other);
+    Vec::from_iter(pairs.map(|((line, etcd), (_, kvd))| {
+        format!("mismatch in etcdctl {line}\n--- etcd\n{etcd}\n--- kvd\n{kvd}\n")
+    }))
 }

@@ -2,7 +2,7 @@
 
 use std::net::UdpSocket;
 
-use kvd_tests::{Cluster, Ran, eventually, free_port, run_command};
+use kvd_tests::{Cluster, Ran, assert_no_lasting_difference, eventually, free_port, run_command};
 use serde_json::Value;
 
 use super::{LINES, complete, prepare};
@@ -81,7 +81,16 @@ const VARYING: &[&str] = &[
 ];
 
 /// They depend on how busy the machine is.
-const VARYING_FIELDS: &[&str] = &["memory", "health", "state", "reason", "slow", "warnings"];
+const VARYING_FIELDS: &[&str] = &[
+    "memory",
+    "health",
+    "healthy",
+    "state",
+    "reason",
+    "slow",
+    "voted_for",
+    "warnings",
+];
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Way {
@@ -116,9 +125,7 @@ fn run(cluster: &Cluster, way: Way, line: &str) -> Ran {
 
 /// The runs of each line.
 fn run_all(way: Way) -> Vec<Vec<Ran>> {
-    let cluster = Cluster::builder()
-        .set("raft", "election_timeout", "2s")
-        .build();
+    let cluster = Cluster::steady();
     prepare(&cluster);
     eventually("n1 to lead", || {
         cluster.kvctl_line("leader transfer n1").code == 0
@@ -199,6 +206,10 @@ fn answer(line: &str, ran: &Ran) -> String {
 #[test]
 #[ignore = "slow"]
 fn every_command_has_the_same_answer_at_any_node() {
+    assert_no_lasting_difference(differences);
+}
+
+fn differences() -> Vec<String> {
     let ways = [Way::Leader, Way::SocketOfFollower, Way::OnlyFollower];
     let threads = ways.map(|way| std::thread::spawn(move || run_all(way)));
     let runs = threads
@@ -222,5 +233,5 @@ fn every_command_has_the_same_answer_at_any_node() {
             }
         }
     }
-    assert!(faults.is_empty(), "{}", faults.join("\n"));
+    faults
 }

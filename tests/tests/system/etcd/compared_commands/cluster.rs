@@ -10,6 +10,14 @@ const FORMS: &[&str] = &["simple", "json", "table", "fields"];
 
 pub(super) fn state(session: &mut Session) {
     session.run(Varies::Nothing, "put a 1\nput a 2\ncompaction 2");
+    // The members answer from their own state, and etcd sets the version of its files late.
+    for url in ["URL2", "URL3"] {
+        session.try_out(&format!("{url}: get a")).ok();
+    }
+    eventually("all members to tell their storage version", || {
+        let status = session.try_out("endpoint status --cluster -w json").ok();
+        status.matches("storageVersion").count() == session.urls.len()
+    });
     session.run_as(Varies::Order, "member list", FORMS);
     session.run_as(Varies::Figures, "endpoint health --cluster", FORMS);
     session.run_as(Varies::Figures, "endpoint hashkv --cluster", FORMS);
