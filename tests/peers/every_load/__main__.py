@@ -5,45 +5,30 @@ nodes and often limits the rate, so the processor time of the nodes says more.
 """
 
 import argparse
-import re
-import signal
-import sys
 import time
 from pathlib import Path
 from statistics import median
-from subprocess import TimeoutExpired
 
 from loads import LOADS, Load
-from nodes import Failure, Nodes, started
+from nodes import STORES, Figures, started
 from picture import draw
+from program import execute, new_parser
 
-STORES = ("kvd", "etcd")
 IDLE_SECONDS = 10
-PATTERNS = {"rate": r"Requests/sec:\s+(\S+)", "p99": r"99% in (\S+)"}
 
-Figures = dict[str, float]
 # The figures of each store, in each round.
 Rounds = list[dict[str, Figures]]
-
-
-def benchmark(nodes: Nodes, words: str) -> Figures:
-    text = nodes.client("benchmark", f"--precise {words}")
-    found = {name: re.findall(pattern, text) for name, pattern in PATTERNS.items()}
-    if "Error distribution" in text or not all(found.values()):
-        raise Failure(f"calls have failed in {words}:\n{text[-1000:]}")
-    # The report on the events of a watch comes last.
-    return {name: float(numbers[-1]) for name, numbers in found.items()}
 
 
 def measure(store: str, load: Load, options: argparse.Namespace) -> Figures:
     with started(store, {"kvd": options.kvd, "etcd": options.etcd}, options.work) as nodes:
         if load.fill:
-            benchmark(nodes, load.fill)
+            nodes.benchmark(load.fill)
         time.sleep(1)
         before = nodes.processor_seconds()
         figures: Figures = {}
         if load.words:
-            figures = benchmark(nodes, load.words)
+            figures = nodes.benchmark(load.words)
         else:
             time.sleep(IDLE_SECONDS)
         return figures | {"work": max(nodes.processor_seconds() - before, 0.01)}
@@ -65,25 +50,13 @@ def report(name: str, rounds: Rounds) -> tuple[str, float, float | None]:
     return name, work, rate
 
 
-def folder(text: str) -> Path:
-    if not Path(text).is_dir():
-        raise argparse.ArgumentTypeError(f"{text} is not a folder")
-    return Path(text).resolve()
-
-
 def parse() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="every_load", description=__doc__)
-    parser.add_argument("kvd", type=folder, help="has optimised kvd and kvctl")
-    parser.add_argument("etcd", type=folder, help="has etcd, etcdctl and benchmark")
-    parser.add_argument("work", type=folder, help="a folder on a real disk")
+    parser = new_parser("every_load", __doc__, rounds=5)
     parser.add_argument("names", nargs="*", default=list(LOADS), help=", ".join(LOADS))
-    parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--svg", type=Path, help="draw the ratios into this file")
     options = parser.parse_intermixed_args()
     if unknown := [name for name in options.names if name not in LOADS]:
         parser.error(f"there is no load {unknown[0]}")
-    if options.rounds < 1:
-        parser.error("--rounds must be at least 1")
     if options.svg:
         options.svg.open("a").close()  # Fails before the measuring if it cannot be written.
     return options
@@ -91,8 +64,6 @@ def parse() -> argparse.Namespace:
 
 def main() -> None:
     options = parse()
-    for ending in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(ending, signal.default_int_handler)  # The nodes must end too.
     print("| load | work, etcd / kvd | rate, kvd / etcd | per second: kvd, etcd | p99, ms |")
     print("|---|---|---|---|---|")
     rows = []
@@ -106,9 +77,4 @@ def main() -> None:
         options.svg.write_text(draw(rows))
 
 
-try:
-    main()
-except (Failure, OSError, TimeoutExpired) as error:
-    sys.exit(f"error: {error}")
-except KeyboardInterrupt:
-    sys.exit(130)
+execute(main)

@@ -1,11 +1,12 @@
 """Three nodes of kvd or etcd on loopback, with mutual TLS."""
 
 import os
+import re
 import shlex
 import socket
 import subprocess
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -15,6 +16,10 @@ CLIENT_PORTS = {node: 20379 + 1000 * node for node in NODES}
 CLIENT = {node: f"127.0.0.1:{port}" for node, port in CLIENT_PORTS.items()}
 PEER = {node: f"127.0.0.1:{port + 1}" for node, port in CLIENT_PORTS.items()}
 START_SECONDS = 30
+STORES = ("kvd", "etcd")
+PATTERNS = {"rate": r"Requests/sec:\s+(\S+)", "p99": r"99% in (\S+)"}
+
+Figures = dict[str, float]
 
 
 class Failure(Exception):
@@ -24,7 +29,7 @@ class Failure(Exception):
 def run(home: Path, program: Path | str, words: str) -> str:
     command = [program, *shlex.split(words)]
     done = subprocess.run(
-        command, cwd=home, capture_output=True, text=True, timeout=240, stdin=subprocess.DEVNULL
+        command, cwd=home, capture_output=True, text=True, timeout=1500, stdin=subprocess.DEVNULL
     )
     if done.returncode != 0:
         raise Failure(f"{program} {words}\n{done.stderr[-1000:]}")
@@ -60,6 +65,7 @@ def etcd_arguments() -> Iterator[str]:
         client, peer = f"https://{CLIENT[node]}", f"https://{PEER[node]}"
         yield (
             f"--name=n{node} --data-dir=n{node} --initial-cluster={members} --log-level=error {tls}"
+            f" --quota-backend-bytes={8 << 30}"
             f" --listen-client-urls={client} --advertise-client-urls={client}"
             f" --listen-peer-urls={peer} --initial-advertise-peer-urls={peer}"
         )
@@ -68,19 +74,40 @@ def etcd_arguments() -> Iterator[str]:
 class Nodes:
     def __init__(self, home: Path, tools: Path) -> None:
         self.home, self.tools = home, tools
-        self.processes: list[subprocess.Popen[bytes]] = []
+        self.commands: dict[int, list[str]] = {}
+        self.processes: dict[int, subprocess.Popen[bytes]] = {}
 
-    def client(self, program: str, words: str) -> str:
-        urls = ",".join(f"https://{address}" for address in CLIENT.values())
+    def start(self, node: int) -> None:
+        with open(self.home / "log", "ab") as log:
+            command = self.commands[node]
+            self.processes[node] = subprocess.Popen(command, cwd=self.home, stdout=log, stderr=log)
+
+    def kill(self, node: int) -> None:
+        if process := self.processes.pop(node, None):
+            process.kill()
+            process.wait()
+
+    def client(self, program: str, words: str, at: Iterable[int] = ()) -> str:
+        """Runs a program of etcd at these nodes, or else at all that run."""
+        urls = ",".join(f"https://{CLIENT[node]}" for node in at or self.processes)
         flags = f"--endpoints {urls} --cacert ca.pem --cert client.pem --key client.key"
         return run(self.home, self.tools / program, f"{flags} {words}")
 
-    def wait_for_a_write(self) -> None:
-        deadline = time.monotonic() + START_SECONDS
+    def benchmark(self, words: str) -> Figures:
+        text = self.client("benchmark", f"--precise {words}")
+        found = {name: re.findall(pattern, text) for name, pattern in PATTERNS.items()}
+        if "Error distribution" in text or not all(found.values()):
+            raise Failure(f"calls have failed in {words}:\n{text[-1000:]}")
+        # The report on the events of a watch comes last.
+        return {name: float(numbers[-1]) for name, numbers in found.items()}
+
+    def wait_for(self, words: str, seconds: int, at: Iterable[int] = ()) -> None:
+        """Repeats a command of etcdctl until it succeeds."""
+        deadline = time.monotonic() + seconds
         while True:
             self.check()
             try:
-                self.client("etcdctl", "--command-timeout=1s put one " + "x" * 256)
+                self.client("etcdctl", f"--dial-timeout=500ms --command-timeout=1s {words}", at)
                 return
             except Failure:
                 if time.monotonic() > deadline:
@@ -88,12 +115,15 @@ class Nodes:
                 time.sleep(0.1)
 
     def check(self) -> None:
-        if any(process.poll() is not None for process in self.processes):
+        if any(process.poll() is not None for process in self.processes.values()):
             raise Failure("a node has ended:\n" + (self.home / "log").read_text()[-2000:])
+
+    def proc(self, node: int, file: str) -> str:
+        return Path(f"/proc/{self.processes[node].pid}/{file}").read_text()
 
     def processor_seconds(self) -> float:
         self.check()
-        stats = (Path(f"/proc/{process.pid}/stat").read_text() for process in self.processes)
+        stats = (self.proc(node, "stat") for node in self.processes)
         ticks = sum(int(field) for stat in stats for field in stat.rpartition(")")[2].split()[11:13])
         return ticks / os.sysconf("SC_CLK_TCK")
 
@@ -104,14 +134,12 @@ def started(store: str, programs: dict[str, Path], work: Path) -> Iterator[Nodes
         socket.create_server(("127.0.0.1", port)).close()  # Fails if another program has it.
     with ExitStack() as stack:
         home = Path(stack.enter_context(TemporaryDirectory(dir=work)))
-        log = stack.enter_context(open(home / "log", "ab"))
         make_certificates(home)
         nodes = Nodes(home, programs["etcd"])
-        for words in kvd_arguments(home, programs[store]) if store == "kvd" else etcd_arguments():
-            command = [programs[store] / store, *words.split()]
-            process = subprocess.Popen(command, cwd=home, stdout=log, stderr=log)
-            stack.enter_context(process)
-            stack.callback(process.kill)
-            nodes.processes.append(process)
-        nodes.wait_for_a_write()
+        lines = kvd_arguments(home, programs[store]) if store == "kvd" else etcd_arguments()
+        for node, words in zip(NODES, lines):
+            nodes.commands[node] = [str(programs[store] / store), *words.split()]
+            stack.callback(nodes.kill, node)
+            nodes.start(node)
+        nodes.wait_for("put one " + "x" * 256, START_SECONDS)
         yield nodes
