@@ -22,7 +22,8 @@
 //! ```
 //!
 //! Records are written with `pwrite` and `fdatasync` into blocks that were zeroed before, so that a
-//! sync writes no metadata, and are read through a read-only mapping. The directory also holds
+//! sync writes no metadata, and are read through a read-only mapping. [`Wal::zero_on_demand`] saves
+//! those zeros under load. The directory also holds
 //! `control` (watermark, generation, cut and floor in two slots), `hard-state` (term and vote, in
 //! two copies), `lock`, `repair-N` if damaged entries were repaired, and `snapshot` after
 //! [`Wal::save_snapshot`].
@@ -123,6 +124,7 @@ mod segment;
 mod terms;
 mod view;
 mod wal;
+mod zeros;
 
 pub use error::{
     Corruption, CreateError, IoFault, MirroredFileError, OpenError, ReadError, SnapshotError,
@@ -135,7 +137,7 @@ pub use mirrored::{MirroredFile, Report};
 pub use mmap::exit_on_unreadable_pages;
 pub use options::{Binding, Options, OptionsError, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
 pub use preparer_thread::PreparerThread;
-pub use reader::{Held, Reader, StoredEntry};
+pub use reader::{Held, OpenFiles, Reader, StoredEntry};
 pub use replay::Replay;
 pub use scrub::{Scrub, Scrubbed};
 pub use segment::Preparer;

@@ -9,6 +9,7 @@ use bytes::{Buf, Bytes};
 use crate::error::{Corruption, IoFault, ReadError};
 use crate::format::{BadRecord, Check, Fault, HEAD_BYTES, PREFIX_BYTES, Stored, decode_stored};
 use crate::fs::{Fs, Map};
+use crate::segment::Segment;
 use crate::view::{Part, Shared};
 
 /// An entry as it was stored. Its checksum is the original one, and was verified by this read.
@@ -48,6 +49,18 @@ impl<F: Fs> Clone for Reader<F> {
 pub struct Held<F: Fs> {
     parts: Vec<Part<F>>,
     cluster: u32,
+}
+
+/// Files of a log that stay open. The thread that drops them frees the blocks of the purged ones.
+#[derive(Debug)]
+pub struct OpenFiles<F: Fs>(Vec<Arc<Segment<F>>>);
+
+impl<F: Fs> OpenFiles<F> {
+    /// Their size.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        self.0.iter().map(|segment| segment.bytes).sum()
+    }
 }
 
 impl<F: Fs> Reader<F> {
@@ -117,6 +130,17 @@ impl<F: Fs> Reader<F> {
         })
     }
 
+    /// Keeps the segments open that end at or before `index`, so that their purge is quick.
+    #[must_use]
+    pub fn files_through(&self, index: u64) -> OpenFiles<F> {
+        let view = self.shared.view();
+        let ended = view
+            .segments
+            .iter()
+            .take_while(|it| it.next_index() - 1 <= index);
+        OpenFiles(ended.map(|it| Arc::clone(&it.segment)).collect())
+    }
+
     /// The file of an entry, and the bytes of the file that hold its payload. Tests damage them.
     ///
     /// # Errors
@@ -161,6 +185,13 @@ impl<F: Fs> Held<F> {
         &self.parts
     }
 
+    /// The stored size of the entries.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        let length = |part: &Part<F>| part.bytes.end - part.bytes.start;
+        self.parts.iter().map(length).sum()
+    }
+
     /// Reads and verifies the entries, up to the first damaged one.
     ///
     /// # Errors
@@ -196,7 +227,16 @@ fn read_part<F: Fs>(
         .map
         .read(part.bytes.start, &mut bytes)
         .map_err(|source| IoFault::new(&segment.path, "read", source))?;
-    let bytes = Bytes::from(bytes);
+    Ok(decode_part(part, cluster, bytes.into(), entries)?)
+}
+
+/// Adds the entries in the bytes of a part, up to the first damaged one.
+pub(crate) fn decode_part<F: Fs>(
+    part: &Part<F>,
+    cluster: u32,
+    bytes: Bytes,
+    entries: &mut Vec<StoredEntry>,
+) -> Result<(), Corruption> {
     let is_one = part.indexes.end - part.indexes.start == 1;
     let good = for_each_record(part, cluster, &bytes, |at, stored| {
         let payload_at = at + HEAD_BYTES;
@@ -216,7 +256,7 @@ fn read_part<F: Fs>(
     if let Some(entry) = entries.last_mut().filter(|_| is_one && good.is_ok()) {
         entry.payload = only_payload(bytes);
     }
-    Ok(good?)
+    good
 }
 
 /// The payload of the only record in `bytes`. The buffer itself is returned, which is cheaper than

@@ -8,7 +8,7 @@ use crate::error::{Corruption, IoFault, ReadError};
 use crate::format::{Check, Fault};
 use crate::fs::{File, Fs};
 use crate::mirrored::EIO;
-use crate::reader::{Reader, check_part, check_place};
+use crate::reader::{Reader, StoredEntry, check_part, check_place, decode_part};
 use crate::view::Part;
 
 /// Reads through the whole log again and again, and verifies it.
@@ -59,6 +59,27 @@ impl<F: Fs> Scrub<F> {
     /// # Errors
     /// [`ReadError::Io`] for any failure of the file system except unreadable bytes.
     pub fn step(&mut self, max_bytes: u64) -> Result<Scrubbed, ReadError> {
+        self.advance(max_bytes, None)
+    }
+
+    /// As [`step`](Scrub::step), but reads through the page cache, and adds the intact entries to
+    /// `entries`. Unlike a [`Reader`], it survives a place that the medium cannot read.
+    ///
+    /// # Errors
+    /// As for [`step`](Scrub::step).
+    pub fn read(
+        &mut self,
+        max_bytes: u64,
+        entries: &mut Vec<StoredEntry>,
+    ) -> Result<Scrubbed, ReadError> {
+        self.advance(max_bytes, Some(entries))
+    }
+
+    fn advance(
+        &mut self,
+        max_bytes: u64,
+        entries: Option<&mut Vec<StoredEntry>>,
+    ) -> Result<Scrubbed, ReadError> {
         let start = self.next.max(self.reader.first_index());
         let end = self.reader.last_index() + 1;
         let mut found = Scrubbed {
@@ -66,7 +87,7 @@ impl<F: Fs> Scrub<F> {
             ..Scrubbed::default()
         };
         if start < end {
-            self.verify(start..end, max_bytes, &mut found)?;
+            self.verify(start..end, max_bytes, &mut found, entries)?;
         }
         found.is_round_done = found.indexes.end >= end;
         self.next = if found.is_round_done {
@@ -82,6 +103,7 @@ impl<F: Fs> Scrub<F> {
         range: Range<u64>,
         max_bytes: u64,
         found: &mut Scrubbed,
+        mut entries: Option<&mut Vec<StoredEntry>>,
     ) -> Result<(), ReadError> {
         let held = match self.reader.hold(range.clone(), max_bytes) {
             Ok(held) => held,
@@ -99,7 +121,7 @@ impl<F: Fs> Scrub<F> {
             Err(error @ ReadError::Io(_)) => return Err(error),
         };
         for part in held.parts() {
-            let good = self.verify_part(part, found)?;
+            let good = self.verify_part(part, found, entries.as_deref_mut())?;
             if !good {
                 break;
             }
@@ -109,7 +131,12 @@ impl<F: Fs> Scrub<F> {
 
     /// Verifies records that lie together, up to the first damaged one. Returns whether all are
     /// intact.
-    fn verify_part(&self, part: &Part<F>, found: &mut Scrubbed) -> Result<bool, ReadError> {
+    fn verify_part(
+        &self,
+        part: &Part<F>,
+        found: &mut Scrubbed,
+        mut entries: Option<&mut Vec<StoredEntry>>,
+    ) -> Result<bool, ReadError> {
         if let Err(corruption) = check_place(part) {
             found.indexes.end = part.indexes.start + 1;
             found.damaged.push(corruption);
@@ -117,15 +144,20 @@ impl<F: Fs> Scrub<F> {
         }
         let (path, length) = (&part.segment.path, part.bytes.end - part.bytes.start);
         let mut bytes = vec![0; length as usize];
-        let read = read_stored(&part.segment.file, &mut bytes, part.bytes.start);
+        let (file, cluster) = (&part.segment.file, self.reader.shared.cluster);
+        let read = match &mut entries {
+            None => read_stored(file, &mut bytes, part.bytes.start)
+                .map(|()| check_part(part, cluster, &bytes)),
+            Some(entries) => file
+                .read_exact_at(&mut bytes, part.bytes.start)
+                .map(|()| decode_part(part, cluster, bytes.into(), entries)),
+        };
         let (end, damage) = match read {
-            Ok(()) => match check_part(part, self.reader.shared.cluster, &bytes) {
-                Ok(()) => (part.indexes.end, None),
-                Err(corruption) => {
-                    let index = corruption.index.unwrap_or(part.indexes.start);
-                    (index + 1, Some(corruption))
-                }
-            },
+            Ok(Ok(())) => (part.indexes.end, None),
+            Ok(Err(corruption)) => {
+                let index = corruption.index.unwrap_or(part.indexes.start);
+                (index + 1, Some(corruption))
+            }
             // The records are read one by one to find the unreadable ones.
             Err(error)
                 if error.raw_os_error() == Some(EIO)
@@ -134,7 +166,7 @@ impl<F: Fs> Scrub<F> {
                 let index = part.indexes.start;
                 let alone = self.reader.hold(index..index + 1, 0)?;
                 for part in alone.parts() {
-                    self.verify_part(part, found)?;
+                    self.verify_part(part, found, entries.as_deref_mut())?;
                 }
                 return Ok(false);
             }

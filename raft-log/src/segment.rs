@@ -22,13 +22,7 @@ use crate::fs::{File, Fs, Map, is_no_space};
 use crate::options::{Binding, Options};
 use crate::seal::seal_next;
 use crate::view::Shared;
-
-/// The kernel keeps a file in the pieces in which it was first written. Each sync walks through a
-/// whole piece, and large appends pay for each piece.
-const ZERO_BYTES: usize = 64 << 10;
-/// Bytes between two syncs while a spare is zeroed, so that the appends of the log thread never
-/// wait for a whole segment.
-const ZERO_SYNC_BYTES: u64 = 8 << 20;
+use crate::zeros::{self, Zeroing};
 
 /// A segment in use.
 #[derive(Debug)]
@@ -95,7 +89,7 @@ pub(crate) struct TailSegment<F: Fs> {
     pub(crate) full: bool,
 }
 
-/// A segment prepared in advance: allocated, zeroed and synced, but not part of the log.
+/// A segment prepared in advance: allocated and synced, but not part of the log.
 #[derive(Debug)]
 pub(crate) struct Spare<F: Fs> {
     pub(crate) path: PathBuf,
@@ -113,6 +107,7 @@ pub(crate) struct Pool<F: Fs> {
     pub(crate) next_number: u64,
     /// Whether the last attempt to allocate a spare found no space on the disk.
     pub(crate) found_no_space: bool,
+    pub(crate) zeroing: Zeroing,
 }
 
 /// Does work that should not hold up the writer: it prepares segments in advance, so that an append
@@ -181,7 +176,8 @@ impl<F: Fs> Preparer<F> {
             return Ok(false);
         };
         let options = self.shared.headroom.added_to(&self.options);
-        let result = allocate(&self.fs, &self.dir, &options, number);
+        let zeroing = self.shared.pool().zeroing;
+        let result = allocate(&self.fs, &self.dir, &options, number, zeroing);
         self.shared.take_spare(result)?;
         Ok(true)
     }
@@ -201,13 +197,13 @@ impl<F: Fs> Preparer<F> {
 }
 
 impl<F: Fs> Pool<F> {
-    /// The pool of a log that is only read.
     pub(crate) fn empty() -> Pool<F> {
         Pool {
             ready: Vec::new(),
             preparing: 0,
             next_number: 1,
             found_no_space: false,
+            zeroing: Zeroing::Whole,
         }
     }
 
@@ -267,6 +263,7 @@ pub(crate) fn allocate<F: Fs>(
     dir: &Path,
     options: &Options,
     number: u64,
+    zeroing: Zeroing,
 ) -> Result<Spare<F>, WalError> {
     check_space(fs, dir, options)?;
     let path = dir::spare_path(dir, number);
@@ -276,7 +273,7 @@ pub(crate) fn allocate<F: Fs>(
         .during("create", &temporary)
         .map_err(|fault| no_space(fault, options))?;
     let bytes = options.segment_bytes;
-    let result = zero(&file, &temporary, bytes)
+    let result = zeros::prepare(&file, &temporary, bytes, zeroing)
         .and_then(|()| fs.rename(&temporary, &path).during("rename", &temporary))
         .and_then(|()| fs.sync_dir(dir).during("sync", dir));
     match result {
@@ -313,24 +310,6 @@ fn no_space(fault: IoFault, options: &Options) -> WalError {
     } else {
         WalError::Io(fault)
     }
-}
-
-/// Allocates the blocks by writing them. Blocks that were reserved but never written would cost a
-/// metadata write at each sync.
-fn zero<T: File>(file: &T, path: &Path, bytes: u64) -> Result<(), IoFault> {
-    file.allocate(bytes).during("allocate", path)?;
-    let zeros = vec![0; ZERO_BYTES.min(bytes as usize)];
-    let mut offset = 0;
-    while offset < bytes {
-        let piece = (bytes - offset).min(zeros.len() as u64);
-        file.write_at(&zeros[..piece as usize], offset)
-            .during("write", path)?;
-        offset += piece;
-        if offset.is_multiple_of(ZERO_SYNC_BYTES) {
-            file.sync_data().during("sync", path)?;
-        }
-    }
-    file.sync_all().during("sync", path)
 }
 
 /// Turns a spare into the segment that `header` describes. The order is: header in both copies,

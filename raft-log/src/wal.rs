@@ -20,6 +20,7 @@ use crate::seal::seal_next;
 use crate::segment::{Preparer, Spare, TailSegment, activate, allocate, fresh_tail};
 use crate::terms::Terms;
 use crate::view::{Listed, Places, Shared};
+use crate::zeros::{TailZeros, Zeroing};
 
 mod large;
 mod open;
@@ -77,6 +78,8 @@ pub struct Wal<F: Fs> {
     accepts_large: bool,
     /// See [`Wal::use_reserve`].
     uses_reserve: bool,
+    /// See [`Wal::zero_on_demand`].
+    tail_zeros: Option<TailZeros>,
     shared: Arc<Shared<F>>,
     control: Control<F>,
     hard_state: HardState<F>,
@@ -377,6 +380,16 @@ impl<F: Fs> Wal<F> {
         Ok(())
     }
 
+    /// Halves the bytes that a busy log sends to the disk, for a slower sync of large groups.
+    ///
+    /// By default a segment is filled with zeros before its use, so that no sync writes metadata.
+    /// After this call new segments are only reserved. Zeros go just ahead of the records, and only
+    /// while a sync covers less than 16 KiB on average.
+    pub fn zero_on_demand(&mut self) {
+        self.shared.pool().zeroing = Zeroing::OnDemand;
+        self.tail_zeros.get_or_insert_default();
+    }
+
     /// Checks that do not depend on the place in the log.
     fn check_content(&self, entry: &EntryRef<'_>) -> Result<(), WalError> {
         let (index, bytes) = (entry.index, entry.payload.len() as u64);
@@ -474,7 +487,8 @@ impl<F: Fs> Wal<F> {
                 }
                 pool.reserve()
             };
-            let spare = allocate(&self.fs, &self.dir, options, number);
+            let zeroing = self.shared.pool().zeroing;
+            let spare = allocate(&self.fs, &self.dir, options, number, zeroing);
             self.shared.take_spare(spare)?;
         }
     }
@@ -533,6 +547,9 @@ impl<F: Fs> Wal<F> {
             .file
             .write_at(&run.buffer.bytes, run.start)
             .during("write", path)?;
+        if let Some(zeros) = &mut self.tail_zeros {
+            zeros.follow(tail, end).during("write", path)?;
+        }
         tail.segment.file.sync_data().during("sync", path)?;
         tail.end = end;
         tail.count += run.buffer.offsets.len() as u64;

@@ -212,9 +212,8 @@ impl File for OsFile {
 
     fn allocate(&self, bytes: u64) -> io::Result<()> {
         match rustix::fs::fallocate(&self.0, FallocateFlags::empty(), 0, bytes) {
-            // On a file system without `fallocate`, the zeros that the caller writes next allocate
-            // the space.
-            Err(rustix::io::Errno::OPNOTSUPP) => self.set_len(bytes.max(self.len()?)),
+            // On a file system without `fallocate`, only a write takes the space.
+            Err(rustix::io::Errno::OPNOTSUPP) => crate::zeros::write(self, self.len()?..bytes),
             result => Ok(result?),
         }
     }

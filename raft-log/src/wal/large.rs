@@ -54,7 +54,8 @@ impl<F: Fs> Wal<F> {
                 ..options.clone()
             };
             let number = self.shared.pool().take_number();
-            match allocate(&self.fs, &self.dir, &options, number) {
+            let zeroing = self.shared.pool().zeroing;
+            match allocate(&self.fs, &self.dir, &options, number, zeroing) {
                 Ok(spare) => {
                     self.shared.bytes.fetch_add(spare.bytes, Ordering::Relaxed);
                     spares.push(spare);

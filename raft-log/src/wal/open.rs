@@ -353,6 +353,7 @@ impl<F: Fs> Parts<'_, F> {
             shared: Arc::new(shared),
             accepts_large: false,
             uses_reserve: false,
+            tail_zeros: None,
             control: self.control,
             hard_state: self.hard_state,
             tail,
@@ -392,9 +393,8 @@ impl<F: Fs> Parts<'_, F> {
         let next_number = spares.iter().map(|(number, _)| *number).max().unwrap_or(0) + 1;
         let pool = Pool {
             ready: spares.into_iter().map(|(_, spare)| spare).collect(),
-            preparing: 0,
-            found_no_space: false,
             next_number,
+            ..Pool::empty()
         };
         Shared {
             cluster: self.binding.cluster,

@@ -234,6 +234,7 @@ pub struct Subject {
     pub wal: Option<Wal<SimFs>>,
     pub acknowledged: Model,
     pub interrupted: Option<Step>,
+    pub zeroes_on_demand: bool,
     salt: u64,
 }
 
@@ -246,6 +247,7 @@ impl Subject {
             wal: None,
             acknowledged: Model::empty(),
             interrupted: None,
+            zeroes_on_demand: false,
             salt: 0,
         }
     }
@@ -312,7 +314,10 @@ impl Subject {
             return false;
         }
         match open(&self.fs, &self.options) {
-            Ok((wal, _)) => {
+            Ok((mut wal, _)) => {
+                if self.zeroes_on_demand {
+                    wal.zero_on_demand();
+                }
                 self.wal = Some(wal);
                 true
             }

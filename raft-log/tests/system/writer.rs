@@ -154,6 +154,9 @@ pub fn write_until_death(orders: &Orders) {
 
 /// From opening the log to closing it, or to leaving it as it is.
 fn one_life(mut wal: Wal<CutFs>, script: &mut Script, orders: &Orders) {
+    if orders.seed.is_multiple_of(2) {
+        wal.zero_on_demand();
+    }
     let mut model = Model::of(&wal);
     say(&format!("opened {}", sketch(&model)));
     let closes = std::thread::scope(|scope| {

@@ -47,9 +47,13 @@ fn script() -> Vec<Step> {
     ]
 }
 
+/// With this seed the log zeroes on demand.
+const ON_DEMAND: u64 = 7;
+
 /// Runs the script up to call `stop` of the storage.
 fn run_until(seed: u64, stop: Option<u64>) -> Subject {
     let mut subject = Subject::new(SimFs::new(seed), small());
+    subject.zeroes_on_demand = seed == ON_DEMAND;
     if let Some(stop) = stop {
         subject.fs.stop_at_call(subject.fs.calls() + stop);
     }
@@ -142,7 +146,16 @@ fn process_death_at_every_storage_call_loses_nothing_acknowledged() {
 /// if they are few, else random ones for as long as `RAFT_LOG_CRASH_SECONDS` allows.
 #[test]
 fn power_cut_at_every_storage_call_loses_nothing_acknowledged() {
-    let (seed, calls) = (2, calls_of_script(2));
+    cut_at_every_call(2);
+}
+
+#[test]
+fn power_cut_loses_nothing_acknowledged_with_zeros_on_demand() {
+    cut_at_every_call(ON_DEMAND);
+}
+
+fn cut_at_every_call(seed: u64) {
+    let calls = calls_of_script(seed);
     let slice = budget() / u32::try_from(calls).unwrap();
     let (mut mixes, mut complete) = (0u64, 0u64);
     for stop in 1..=calls {

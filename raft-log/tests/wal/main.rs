@@ -31,3 +31,4 @@ mod snapshot;
 #[path = "../support/mod.rs"]
 mod support;
 mod waldump;
+mod zeros;

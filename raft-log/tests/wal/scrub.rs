@@ -24,8 +24,13 @@ fn round(reader: &Reader<SimFs>) -> (Vec<Corruption>, u64) {
 
 fn round_in_steps(reader: &Reader<SimFs>, bytes: u64) -> (Vec<Corruption>, u64) {
     let (mut scrub, mut damaged, mut verified) = (reader.scrub(), Vec::new(), 0);
+    let mut reading = reader.scrub();
     loop {
         let step = scrub.step(bytes).unwrap();
+        let mut entries = Vec::new();
+        assert_eq!(reading.read(bytes, &mut entries).unwrap(), step);
+        let intact = step.indexes.start..step.indexes.end - step.damaged.len() as u64;
+        assert!(entries.iter().map(|it| it.index).eq(intact));
         damaged.extend(step.damaged);
         verified += step.indexes.end - step.indexes.start;
         if step.is_round_done {

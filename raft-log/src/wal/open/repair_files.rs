@@ -13,6 +13,7 @@ use crate::options::Options;
 use crate::repair_files::{Copied, RepairFiles};
 use crate::segment::{Spare, allocate};
 use crate::view::{Part, View};
+use crate::zeros::Zeroing;
 
 /// The newest copy of each entry that has one.
 type CopyOf<F> = BTreeMap<u64, Copied<F>>;
@@ -108,7 +109,7 @@ impl<F: Fs> Opener<'_, F> {
         if let Some((_, spare)) = spares.pop() {
             return Ok(Some(spare));
         }
-        match allocate(self.fs, self.dir, options, 1) {
+        match allocate(self.fs, self.dir, options, 1, Zeroing::Whole) {
             Ok(spare) => Ok(Some(spare)),
             Err(WalError::Io(fault)) => Err(fault.into()),
             Err(error) => {
