@@ -260,7 +260,7 @@ pub static KEYS: [Key; 52] = [
         "every_bytes",
         Kind::Bytes,
         "256MiB",
-        "bytes of new log after which a snapshot is written; grows with data beyond 512MiB",
+        "bytes of new log after which a snapshot is written; grows with data beyond 256MiB",
     ),
     key(
         "snapshot",

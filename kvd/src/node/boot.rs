@@ -90,6 +90,7 @@ pub(super) fn boot(
     // The directory is locked, so no other process can increment the boot counter.
     let (boot_counter, boot_id) = identity.begin_incarnation(&fs)?;
     super::disk::room::keep_for_snapshots(&mut recovered, &config.log);
+    recovered.wal.zero_on_demand();
     let reader = recovered.wal.reader();
     let mut worker = LogWorker::new(recovered.wal);
     let mut space = worker.work()?;

@@ -13,13 +13,14 @@ mod snapshot_tasks;
 
 use std::collections::HashMap;
 use std::io;
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 
 use raft_log::Reader;
 use raft_net::IncomingSnapshot;
 use tokio::sync::oneshot;
 
 use self::facts::FactFinder;
+use self::fetch::Fetcher;
 use self::freshness::FreshnessKeeper;
 use self::log_thread::LogThread;
 use self::scrub_thread::ScrubThread;
@@ -37,6 +38,7 @@ pub(super) struct Disk {
     pub(super) facts: FactFinder,
     pub(super) freshness: FreshnessKeeper,
     _scrub: ScrubThread,
+    fetcher: Arc<Fetcher>,
     reader: Reader<DataFs>,
     /// The transfers of snapshots that wait for the driver, by ticket.
     staged: HashMap<u64, oneshot::Sender<()>>,
@@ -58,6 +60,7 @@ impl Disk {
         Ok(Disk {
             log: LogThread::start(worker, snapshots.failures.clone())?,
             _scrub: ScrubThread::start(&reader, snapshots.inbox.clone())?,
+            fetcher: Fetcher::new(reader.clone(), snapshots.dir.clone()),
             snapshots,
             facts: FactFinder::new(fs.path()),
             freshness: FreshnessKeeper::new(fs.clone(), own_client),
@@ -71,7 +74,7 @@ impl Disk {
     /// Reads old entries for the core.
     pub(super) fn fetch(&self, fetch: raft_core::Fetch) {
         let (inbox, problems) = (&self.snapshots.inbox, &self.snapshots.problems);
-        fetch::start(fetch, self.reader.clone(), inbox.clone(), problems.clone());
+        Arc::clone(&self.fetcher).start(fetch, inbox.clone(), problems.clone());
     }
 
     /// Applies a heavy entry.

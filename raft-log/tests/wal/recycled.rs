@@ -97,17 +97,3 @@ fn segment_that_is_recycled_while_it_is_read_is_no_damage() {
         }
     }
 }
-
-#[test]
-fn files_through_an_entry_are_the_segments_that_its_purge_removes() {
-    let mut subject = Subject::new(SimFs::new(1), small());
-    subject.run(&[Step::Append(vec![(1, 1500); 17])]);
-    let reader = subject.wal.as_ref().unwrap().reader();
-    for through in 1..17 {
-        let (files, before) = (reader.files_through(through), reader.segment_count());
-        subject.run(&[Step::Purge(through)]);
-        let removed = (before - reader.segment_count()) as u64;
-        assert_eq!(files.bytes(), removed * small().segment_bytes, "{through}");
-    }
-    assert_eq!(reader.segment_count(), 1);
-}

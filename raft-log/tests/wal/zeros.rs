@@ -48,6 +48,8 @@ fn zeros_follow_the_size_of_the_groups() {
 
     let last = wal.last_index();
     drop(wal);
-    let entries = open().0.reader().entries(1..last + 1, u64::MAX).unwrap();
+    let (wal, opened) = open();
+    assert!(opened.reports.is_empty(), "{:?}", opened.reports);
+    let entries = wal.reader().entries(1..last + 1, u64::MAX).unwrap();
     assert_eq!(entries.len() as u64, last);
 }

@@ -39,8 +39,12 @@ const RETRY_TICKS: u64 = 100;
 const SHRUNK_BYTES_MIN: u64 = 64 << 10;
 
 /// Beyond this size of the state, the log between two snapshots grows in proportion to it.
-/// Otherwise each write would pay for a larger snapshot, the more data there is.
-const PROPORTIONAL_FROM_BYTES: u64 = 512 << 20;
+/// Otherwise each write would pay for a larger snapshot, the more data there is. It equals the
+/// default interval, so the state is written once for each state's worth of log.
+const PROPORTIONAL_FROM_BYTES: u64 = 256 << 20;
+
+/// A node with this many committed entries left to apply is catching up.
+const BACKLOG_ENTRIES: u64 = 4096;
 
 /// The kind of a snapshot. A later variant includes the earlier one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -198,6 +202,16 @@ impl Snapshots {
         }
     }
 
+    /// A snapshot would slow down a node that is catching up, and be out of date at once. So it
+    /// waits, for at most one further interval.
+    fn has_enough_log(&self, state_bytes: u64, replica: &Replica) -> bool {
+        let every_bytes = replica.options.snapshot_every_bytes;
+        let interval = interval(every_bytes, state_bytes, self.log_bytes_max);
+        let backlog = replica.node.commit_index().0 - replica.store.applied_index();
+        let intervals = if backlog < BACKLOG_ENTRIES { 1 } else { 2 };
+        self.bytes_since >= interval.saturating_mul(intervals)
+    }
+
     /// Orders a snapshot when one is due.
     ///
     /// A snapshot covers only entries that are synced here, so that the log continues from it. The
@@ -226,10 +240,9 @@ impl Snapshots {
             || replica.space.has_starved(replica.now)
             || replica.space.is_blocked(replica.now);
         let starved = waits_for_room && replica.node.storage().first_index() <= applied;
-        let every_bytes = replica.options.snapshot_every_bytes;
         let due = self.wanted.is_some()
             || self.wanted_through > self.newest
-            || self.bytes_since >= interval(every_bytes, state_bytes, self.log_bytes_max);
+            || self.has_enough_log(state_bytes, replica);
         let first = replica.node.storage().first_index();
         self.damaged_at.take_if(|index| *index < first); // Purged meanwhile.
         let damaged = self.damaged_at.is_some_and(|index| index <= applied);
@@ -342,7 +355,7 @@ mod tests {
     #[test]
     fn the_interval_grows_with_a_large_state_as_far_as_the_log_has_room() {
         let mib = |state: u64, log: u64| interval(256 << 20, state << 20, log << 20) >> 20;
-        let states = [0, 512, 1024, 2048, 1 << 20];
+        let states = [0, 256, 512, 1024, 1 << 20];
         assert_eq!(states.map(|it| mib(it, 1024)), [256, 256, 512, 1024, 1024]);
         assert_eq!(states.map(|it| mib(it, 0)), [256; 5]);
         assert_eq!(interval(u64::MAX, u64::MAX, 1), u64::MAX);

@@ -26,6 +26,7 @@ mod error;
 mod fill;
 
 use std::fmt;
+use std::panic::resume_unwind;
 use std::path::Path;
 
 use kvd_api::limits::StoreLimits;
@@ -39,7 +40,7 @@ use raft_log::{Binding, Corruption, Fs, Opened, Options, StoredEntry, Tail, Wal}
 
 use self::damage::{Fit, fit, purge_covered, stored_from};
 pub use self::error::RecoverError;
-use self::fill::{Filled, fill_cache};
+use self::fill::{Filled, Scanned, fill_cache, scan};
 use crate::budget::Budget;
 use crate::storage::data_dir::{log_dir, snapshot_dir};
 use crate::storage::log_cache::LogCache;
@@ -47,6 +48,9 @@ use crate::storage::snapshots::{
     DamagedSnapshot, Divergence, Loaded, RECEIVED_BYTES_MAX, SnapshotDir, SnapshotDirError,
     SnapshotOptions, meta_of,
 };
+
+/// A shorter log is not worth a thread. Simulations stay below it, and so are deterministic.
+const SCAN_BESIDE_FROM_BYTES: u64 = 32 << 20;
 
 /// Options of [`recover`].
 #[derive(Clone, Debug)]
@@ -195,11 +199,12 @@ pub fn recover_within<F: Fs>(
     };
     let snapshots = SnapshotDir::open(fs, &snapshot_dir(data), snapshot_options)?;
     snapshots.limit_memory(budget, 0);
+    let (loaded, scanned) = load_and_scan(&snapshots, &wal, &log, options)?;
     let Loaded {
         newest,
         damaged,
         passed_over,
-    } = snapshots.load_newest_of(|id| fit(&wal, log.commit, id) != Fit::Undecided)?;
+    } = loaded;
     let (snapshot, store) = match newest {
         None => (None, Store::new(StoreLimits::default())),
         Some((header, store)) => {
@@ -213,7 +218,7 @@ pub fn recover_within<F: Fs>(
     let finished_install = fit_log(&mut wal, log.commit, snapshot.as_ref(), &damaged, data)?;
     let id = snapshot.as_ref().map(|meta| meta.id);
     let covered = purge_covered(&mut wal, &log.faulty, id.unwrap_or_default())?;
-    let Filled { cache, faulty } = fill_cache(&wal, &log, snapshot, options)?;
+    let Filled { cache, faulty } = fill_cache(&wal, &log, snapshot, scanned, options)?;
     let suspect = snapshots.divergence()?;
     Ok(Recovered {
         wal,
@@ -230,6 +235,35 @@ pub fn recover_within<F: Fs>(
             covered,
             faulty,
         },
+    })
+}
+
+/// Loads the newest usable snapshot, while another thread scans the log after it.
+///
+/// The scan is returned only if the log continues the snapshot that was loaded, and has no known
+/// damage. Then recovery changes nothing in the log.
+fn load_and_scan<F: Fs>(
+    snapshots: &SnapshotDir<F>,
+    wal: &Wal<F>,
+    log: &Opened,
+    options: &RecoverOptions,
+) -> Result<(Loaded, Option<Scanned>), RecoverError> {
+    let expected = match wal.size_bytes() >= SCAN_BESIDE_FROM_BYTES && log.faulty.is_empty() {
+        true => snapshots.newest()?,
+        false => None,
+    };
+    let expected = expected.filter(|id| fit(wal, log.commit, *id) == Fit::Held);
+    std::thread::scope(|scope| {
+        let scanner = expected.and_then(|id| {
+            let reader = wal.reader();
+            let work = move || scan(&reader, &log.faulty, id.index.next(), options.cache_bytes);
+            // Without a thread the caller scans.
+            std::thread::Builder::new().spawn_scoped(scope, work).ok()
+        });
+        let loaded = snapshots.load_newest_of(|id| fit(wal, log.commit, id) != Fit::Undecided)?;
+        let scanned = scanner.map(|it| it.join().unwrap_or_else(|panic| resume_unwind(panic)));
+        let is_newest = loaded.damaged.is_empty();
+        Ok((loaded, scanned.filter(|_| is_newest).transpose()?))
     })
 }
 

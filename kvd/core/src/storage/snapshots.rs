@@ -357,11 +357,8 @@ impl<F: Fs> SnapshotDir<F> {
         if !self.adopt(Name::of(order.meta.id))? {
             self.write_file(&order.view, &order.meta, order.only_one)?;
         }
-        let oldest_kept = if order.only_one {
-            self.prune_to(1)?
-        } else {
-            self.prune()?
-        };
+        let keep = if order.only_one { 1 } else { self.options.keep };
+        let oldest_kept = self.prune_after(Some(Name::of(order.meta.id)), keep)?;
         Ok(WrittenSnapshot {
             meta: order.meta.clone(),
             oldest_kept,
@@ -386,6 +383,15 @@ impl<F: Fs> SnapshotDir<F> {
     /// # Errors
     /// As for [`SnapshotDir::prune`].
     pub fn prune_to(&self, keep: usize) -> Result<EntryId, SnapshotDirError> {
+        self.prune_after(None, keep)
+    }
+
+    /// `verified` is a snapshot that the caller has just read back.
+    fn prune_after(
+        &self,
+        verified: Option<Name>,
+        keep: usize,
+    ) -> Result<EntryId, SnapshotDirError> {
         self.check_usable()?;
         let complete = self.complete()?;
         let (own, damaged) = {
@@ -396,7 +402,9 @@ impl<F: Fs> SnapshotDir<F> {
             (own, damaged.copied().collect::<Vec<_>>())
         };
         let newest = own.first().ok_or_else(|| self.not_found(0))?;
-        self.verify(*newest)?;
+        if verified != Some(*newest) {
+            self.verify(*newest)?;
+        }
         let (kept, surplus) = own.split_at(keep.clamp(1, own.len()));
         self.remove_names(surplus.iter().chain(&damaged))?;
         Ok(kept.last().expect("at least one is kept").id())

@@ -398,3 +398,42 @@ fn node_recovers_from_a_real_disk() {
         (251, 300)
     );
 }
+
+/// Segments of this size make recovery scan the log while it loads the newest snapshot.
+#[test]
+fn large_log_is_scanned_from_the_snapshot_that_was_loaded() {
+    let mut large = options();
+    (large.wal.segment_bytes, large.wal.max_bytes) = (32 << 20, 1 << 30);
+    let fs = fresh(1);
+    let mut log = entries(1..=30, 1);
+    for index in [15, 25] {
+        log[index as usize - 1] = entry_of(
+            index,
+            1,
+            EntryKind::Configuration,
+            founding().encode().into(),
+        );
+    }
+    let mut worker = LogWorker::new(recover(&fs, &data(), &large).unwrap().wal);
+    worker.push(LogJob::Persist(persist(1, hard_state(1, None), log)));
+    worker.work().unwrap();
+    worker.close().unwrap();
+    let found = || {
+        let recovered = recover(&fs, &data(), &large).unwrap();
+        let changes = recovered.cache.initial_state().configurations;
+        (
+            shape(&recovered),
+            Vec::from_iter(changes.iter().map(|it| it.0.0)),
+        )
+    };
+
+    write_snapshot(&fs, 10);
+    write_snapshot(&fs, 20);
+    assert_eq!(found(), ((1, 30, 20), vec![25]));
+
+    fs.flip_bit(&open_snapshots(&fs).list().unwrap()[1].file, 800);
+    assert_eq!(found(), ((1, 30, 10), vec![15, 25]));
+
+    receive_snapshot(&fs, 22, 2);
+    assert_eq!(found(), ((23, 22, 22), vec![]));
+}

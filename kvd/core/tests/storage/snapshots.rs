@@ -8,8 +8,8 @@ use raft_log::fs::{Fs, OsFs, SimFs};
 
 use crate::crash::rng;
 use crate::support::{
-    at_each_call, data, done, files, founding, id, meta, open_snapshots, receive, snapshot_bytes,
-    snapshot_options, store_at,
+    apply, at_each_call, data, done, files, founding, id, meta, open_snapshots, put_of, receive,
+    snapshot_bytes, snapshot_options, store_at,
 };
 
 fn in_term_one(_: u64) -> u64 {
@@ -488,4 +488,35 @@ fn files_of_others_are_left_alone() {
     assert_eq!(newest(&fs), state(40));
     assert_eq!(files(&fs).len(), 5, "only the unfinished one is gone");
     assert_eq!(meta(1, 1).configuration, founding());
+}
+
+/// Another thread reads all but the front of such a file.
+#[test]
+fn damage_anywhere_in_a_large_snapshot_is_found() {
+    let fs = SimFs::new(1);
+    let mut store = store_at(0, in_term_one);
+    for index in 1..=14 {
+        apply(&mut store, &put_of(index, 1, 1_000_000));
+    }
+    let file = open_snapshots(&fs)
+        .write(&store, &meta(14, 1))
+        .unwrap()
+        .file;
+    assert_eq!(newest(&fs), Some((14, store.hash())));
+    let dir = open_snapshots(&fs);
+    dir.load_newest().unwrap();
+    assert!(read_out(&dir, 14).unwrap() == fs.bytes(&file));
+
+    let harms: [&dyn Fn(&SimFs, u64); 3] = [
+        &|fs, at| fs.flip_bit(&file, at * 8),
+        &|fs, at| fs.set_unreadable(&file, at),
+        &|fs, at| fs.set_bytes(&file, &fs.bytes(&file)[..at as usize]),
+    ];
+    for harm in harms {
+        for at in [1 << 20, 8 << 20, 13_999_999] {
+            let fs = fs.fork();
+            harm(&fs, at);
+            assert_eq!(newest(&fs), None, "{at}");
+        }
+    }
 }

@@ -53,8 +53,12 @@ pub fn hard_state(term: u64, vote: Option<u64>) -> Option<HardState> {
 
 /// A put whose value names the entry, so that two histories never give the same store.
 pub fn entry(index: u64, term: u64) -> Entry {
+    put_of(index, term, VALUE_BYTES)
+}
+
+pub fn put_of(index: u64, term: u64, value_bytes: usize) -> Entry {
     let mut value = format!("{index}@{term} ").into_bytes();
-    value.resize(VALUE_BYTES, b'.');
+    value.resize(value_bytes, b'.');
     let command = Command::Op(Op::Put {
         key: format!("key-{:02}", index % KEYS).into_bytes().into(),
         value: value.into(),

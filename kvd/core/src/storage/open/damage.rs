@@ -4,7 +4,7 @@
 //! Those at or below it are not needed, because the snapshot holds their effect.
 
 use raft_core::{Configuration, EntryId, EntryKind, LogIndex, NodeId, Term};
-use raft_log::{Corruption, FaultyEntry, Fs, Wal, WalError};
+use raft_log::{Corruption, FaultyEntry, Fs, Reader, Wal, WalError};
 
 use super::RecoverError;
 
@@ -101,7 +101,7 @@ impl Damaged {
     /// `known` is the damage that was found when the log was opened. Full segments are read for the
     /// first time after that.
     pub(super) fn new<F: Fs>(
-        wal: &Wal<F>,
+        reader: &Reader<F>,
         known: &[FaultyEntry],
         index: LogIndex,
         corruption: Corruption,
@@ -112,7 +112,7 @@ impl Damaged {
             .and_then(|faulty| faulty.kind);
         let entry = raft_core::FaultyEntry {
             index,
-            term: wal.term(index.0).map(Term),
+            term: reader.term(index.0).map(Term),
             kind: kind.map(EntryKind::try_from).transpose()?,
         };
         Ok(Damaged { entry, corruption })

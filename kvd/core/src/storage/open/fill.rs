@@ -1,7 +1,6 @@
 //! Reads the log above the snapshot into the [`LogCache`], from which the consensus core starts.
 
 use std::collections::VecDeque;
-use std::ops::Range;
 
 use raft_core::{
     Configuration, Entry, EntryKind, HardState, InitialState, LogIndex, NodeId, SnapshotMeta, Term,
@@ -13,7 +12,7 @@ use super::{RecoverError, RecoverOptions, core_entries, floor_of};
 use crate::storage::log_cache::LogCache;
 
 /// The log is read in pieces of this size.
-const READ_BYTES: u64 = 4 << 20;
+const READ_BYTES: u64 = 512 << 10;
 
 /// The log as the core sees it, and the damage in it.
 pub(super) struct Filled {
@@ -22,16 +21,25 @@ pub(super) struct Filled {
 }
 
 /// Reads the log above the snapshot: all configurations, and the newest entries, which stay in
-/// memory.
+/// memory. `scanned` has them if they were read before.
 pub(super) fn fill_cache<F: Fs>(
     wal: &Wal<F>,
     log: &Opened,
     snapshot: Option<SnapshotMeta>,
+    scanned: Option<Scanned>,
     options: &RecoverOptions,
 ) -> Result<Filled, RecoverError> {
     let applied = snapshot.as_ref().map_or(LogIndex(0), |meta| meta.id.index);
     let last = LogIndex(wal.last_index());
-    let mut scanned = scan(wal, &log.faulty, applied.next(), last, options.cache_bytes)?;
+    let mut scanned = match scanned {
+        Some(scanned) => scanned,
+        None => scan(
+            &wal.reader(),
+            &log.faulty,
+            applied.next(),
+            options.cache_bytes,
+        )?,
+    };
     let (term, vote) = wal.hard_state();
     let (configuration, configuration_index) = match &snapshot {
         Some(meta) => (meta.configuration.clone(), meta.configuration_index),
@@ -70,7 +78,7 @@ pub(super) fn fill_cache<F: Fs>(
 
 /// What a pass over the log found.
 #[derive(Default)]
-struct Scanned {
+pub(super) struct Scanned {
     configurations: Vec<(LogIndex, Configuration)>,
     /// In log order.
     faulty: Vec<Damaged>,
@@ -79,55 +87,34 @@ struct Scanned {
     recent_bytes: u64,
 }
 
-/// Reads all entries from `first` to `last`. `known` is the damage that was found when the log was
-/// opened.
-fn scan<F: Fs>(
-    wal: &Wal<F>,
+/// Reads all entries from `first` on. `known` is the damage that was found when the log was opened.
+pub(super) fn scan<F: Fs>(
+    reader: &Reader<F>,
     known: &[FaultyEntry],
     first: LogIndex,
-    last: LogIndex,
     cache_bytes: u64,
 ) -> Result<Scanned, RecoverError> {
-    let reader = wal.reader();
-    // The entries are read from the medium first: an unreadable part is reported as damage here,
-    // but would raise a signal in the mapped read that follows.
+    let last = LogIndex(reader.last_index());
+    // An unreadable part is reported as damage here, but would raise a signal in a mapped read.
     let mut scrub = reader.scrub_from(first.0);
     let mut scanned = Scanned::default();
     let mut next = first;
     while next <= last {
-        let looked = scrub.step(READ_BYTES)?;
-        let end = LogIndex(looked.indexes.end);
-        match looked.damaged.into_iter().next() {
-            None => scanned.read(&reader, next..end, cache_bytes)?,
-            // A step ends with the first damaged entry.
-            Some(corruption) => {
-                scanned.read(&reader, next..end.prev(), cache_bytes)?;
-                scanned.skip(Damaged::new(wal, known, end.prev(), corruption)?);
-            }
+        let mut intact = Vec::new();
+        let looked = scrub.read(READ_BYTES, &mut intact)?;
+        next = LogIndex(looked.indexes.end);
+        for entry in core_entries(intact)? {
+            scanned.take(entry, cache_bytes)?;
         }
-        next = end;
+        // A step ends with the first damaged entry.
+        if let Some(corruption) = looked.damaged.into_iter().next() {
+            scanned.skip(Damaged::new(reader, known, next.prev(), corruption)?);
+        }
     }
     Ok(scanned)
 }
 
 impl Scanned {
-    fn read<F: Fs>(
-        &mut self,
-        reader: &Reader<F>,
-        range: Range<LogIndex>,
-        cache_bytes: u64,
-    ) -> Result<(), RecoverError> {
-        let mut next = range.start;
-        while next < range.end {
-            let stored = reader.entries(next.0..range.end.0, READ_BYTES)?;
-            for entry in core_entries(stored)? {
-                next = entry.index.next();
-                self.take(entry, cache_bytes)?;
-            }
-        }
-        Ok(())
-    }
-
     /// Drops the entries in memory: they must be contiguous.
     fn skip(&mut self, damaged: Damaged) {
         self.faulty.push(damaged);

@@ -1,6 +1,8 @@
 //! Writes one snapshot file up to its final name, and reads it back.
 
+use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::mpsc::sync_channel;
 
 use raft_log::fs::{File, Fs};
 
@@ -9,6 +11,10 @@ use super::{Name, SnapshotDir, SnapshotInfo, TEMPORARY};
 
 /// Files are read in pieces of this size.
 const READ_BYTES: usize = 1 << 20;
+/// A shorter file is not worth a thread.
+const READ_BESIDE_FROM_BYTES: u64 = 8 << 20;
+/// The pieces that such a thread reads ahead.
+const PIECES_AHEAD: usize = 2;
 /// After at most this many bytes the file is synced and the free space checked again. A single sync
 /// of gigabytes at the end would delay the syncs of the log.
 const STEP_BYTES: u64 = 8 << 20;
@@ -117,43 +123,79 @@ impl<F: Fs> Drop for Draft<F> {
     }
 }
 
+/// A file that is read in order, and the checksum so far.
+struct Source<'a, T> {
+    file: T,
+    path: &'a Path,
+    read_at: fn(&T, &mut [u8], u64) -> io::Result<usize>,
+    read: Known,
+}
+
+impl<'a, T: File> Source<'a, T> {
+    fn open(fs: &impl Fs<File = T>, path: &'a Path) -> Result<Self, SnapshotDirError> {
+        let file = fs.open(path);
+        Ok(Source {
+            file: file.map_err(|source| SnapshotDirError::read(path, source))?,
+            path,
+            read_at: T::read_at,
+            read: Known { bytes: 0, crc: 0 },
+        })
+    }
+
+    /// Reads into `piece`, and cuts it to what was read. Returns false at the end.
+    fn fill(&mut self, piece: &mut Vec<u8>) -> Result<bool, SnapshotDirError> {
+        let read = (self.read_at)(&self.file, piece, self.read.bytes);
+        piece.truncate(read.map_err(|source| SnapshotDirError::read(self.path, source))?);
+        let mut crc = crc32fast::Hasher::new_with_initial(self.read.crc);
+        crc.update(piece);
+        self.read.crc = crc.finalize();
+        self.read.bytes += piece.len() as u64;
+        Ok(!piece.is_empty())
+    }
+
+    /// Reads the rest on another thread. It reads nothing if no thread starts.
+    fn read_beside(
+        &mut self,
+        mut take: impl FnMut(&[u8]) -> Result<(), SnapshotDirError>,
+    ) -> Result<(), SnapshotDirError> {
+        let (sender, pieces) = sync_channel(PIECES_AHEAD);
+        let read = move || loop {
+            let mut piece = vec![0; READ_BYTES];
+            let filled = self.fill(&mut piece);
+            let is_last = !matches!(filled, Ok(true));
+            if sender.send(filled.map(|_| piece)).is_err() || is_last {
+                break;
+            }
+        };
+        std::thread::scope(|scope| {
+            let _ = std::thread::Builder::new().spawn_scoped(scope, read);
+            pieces.into_iter().try_for_each(|piece| take(&piece?))
+        })
+    }
+}
+
 /// Reads a whole file in order.
 pub(super) fn read_whole<F: Fs>(
     fs: &F,
     path: &Path,
-    take: impl FnMut(&[u8]) -> Result<(), SnapshotDirError>,
-) -> Result<Known, SnapshotDirError> {
-    read_with(fs, path, F::File::read_at, take)
-}
-
-fn read_with<F: Fs>(
-    fs: &F,
-    path: &Path,
-    read_at: impl Fn(&F::File, &mut [u8], u64) -> std::io::Result<usize>,
     mut take: impl FnMut(&[u8]) -> Result<(), SnapshotDirError>,
 ) -> Result<Known, SnapshotDirError> {
-    let file = fs
-        .open(path)
-        .map_err(|source| SnapshotDirError::read(path, source))?;
-    let mut buffer = vec![0; READ_BYTES];
-    let mut bytes = 0;
-    let mut crc = crc32fast::Hasher::new();
-    loop {
-        let read = read_at(&file, &mut buffer, bytes);
-        let read = read.map_err(|source| SnapshotDirError::read(path, source))?;
-        if read == 0 {
-            let crc = crc.finalize();
-            return Ok(Known { bytes, crc });
+    let (mut source, mut piece) = (Source::open(fs, path)?, vec![0; READ_BYTES]);
+    while source.fill(&mut piece)? {
+        take(&piece)?;
+        if source.read.bytes >= READ_BESIDE_FROM_BYTES {
+            source.read_beside(&mut take)?;
         }
-        crc.update(&buffer[..read]);
-        take(&buffer[..read])?;
-        bytes += read as u64;
     }
+    Ok(source.read)
 }
 
 /// Reads a file from the disk and not from memory, and compares it with what it must be.
 pub(super) fn read_back<F: Fs>(fs: &F, path: &Path, known: Known) -> Result<(), SnapshotDirError> {
-    let found = read_with(fs, path, F::File::read_stored_at, |_| Ok(()))?;
+    let (mut source, mut piece) = (Source::open(fs, path)?, vec![0; READ_BYTES]);
+    source.read_at = F::File::read_stored_at;
+    while source.fill(&mut piece)? {}
+    let found = source.read;
     if found == known {
         return Ok(());
     }

@@ -32,6 +32,11 @@ pub struct Loaded {
 }
 
 impl<F: Fs> SnapshotDir<F> {
+    /// The last entry of the newest snapshot, damaged or not.
+    pub(crate) fn newest(&self) -> Result<Option<EntryId>, SnapshotDirError> {
+        Ok(self.complete()?.pop().map(Name::id))
+    }
+
     /// Loads the newest good snapshot. Damaged ones stay until the next snapshot is written.
     ///
     /// # Errors
