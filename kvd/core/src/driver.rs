@@ -283,7 +283,10 @@ impl Driver {
             Input::SnapshotStaged(staged) => self.handle_snapshot_staged(*staged),
             Input::SnapshotSent { to, outcome } => replica.node.on_snapshot_sent(to, outcome),
             Input::Applied(outcome) => self.handle_applied(*outcome),
-            Input::Facts(facts) => self.facts = facts,
+            Input::Facts(facts) => {
+                self.snapshots.disk_bytes = facts.log_bytes.saturating_add(facts.disk_free_bytes);
+                self.facts = facts;
+            }
             Input::Removed { by } => self.handle_removed(by),
             Input::Shutdown => replica.begin_shutdown(),
             Input::Note(note) => self.handle_note(note),
@@ -426,6 +429,11 @@ impl Driver {
     /// Ticks that the driver has handled.
     pub fn ticks(&self) -> u64 {
         self.replica.now.0
+    }
+
+    /// Whether a peer has come back from a restart within the last two seconds.
+    pub fn has_just_restarted(&self, peer: NodeId) -> bool {
+        self.peers.has_just_restarted(peer, self.replica.now)
     }
 
     /// The leader that this node knows of, itself included.

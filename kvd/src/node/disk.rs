@@ -72,9 +72,9 @@ impl Disk {
     }
 
     /// Reads old entries for the core.
-    pub(super) fn fetch(&self, fetch: raft_core::Fetch) {
+    pub(super) fn fetch(&self, fetch: raft_core::Fetch, driver: &Driver) {
         let (inbox, problems) = (&self.snapshots.inbox, &self.snapshots.problems);
-        Arc::clone(&self.fetcher).start(fetch, inbox.clone(), problems.clone());
+        Arc::clone(&self.fetcher).start(fetch, driver, inbox.clone(), problems.clone());
     }
 
     /// Applies a heavy entry.

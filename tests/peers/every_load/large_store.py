@@ -87,8 +87,8 @@ def main() -> None:
     parser.add_argument("keys", type=count, nargs="?", default=1_000_000)
     parser.add_argument("--overwrites", type=float, default=0.5, help="for each key")
     options = parser.parse_intermixed_args()
-    if not 100 <= options.keys * options.overwrites < sys.maxsize:
-        parser.error("a p99 needs at least 100 overwrites")
+    if options.keys < 100 or not 100 <= options.keys * options.overwrites < sys.maxsize:
+        parser.error("a p99 needs at least 100 keys and 100 overwrites")
     rounds = [{store: measure(store, options) for store in STORES} for _ in range(options.rounds)]
     print(f"| {options.keys:,} keys | kvd | etcd | kvd / etcd |\n|---|---|---|---|")
     for name in rounds[0]["kvd"]:

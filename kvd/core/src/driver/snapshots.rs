@@ -43,6 +43,9 @@ const SHRUNK_BYTES_MIN: u64 = 64 << 10;
 /// default interval, so the state is written once for each state's worth of log.
 const PROPORTIONAL_FROM_BYTES: u64 = 256 << 20;
 
+/// The intervals of log for which a disk should have room, beside the next snapshot.
+const INTERVALS_ON_DISK: u64 = 4;
+
 /// A node with this many committed entries left to apply is catching up.
 const BACKLOG_ENTRIES: u64 = 4096;
 
@@ -77,6 +80,8 @@ pub(crate) struct Snapshots {
     bytes_since: u64,
     /// A large state does not delay its snapshot beyond this many bytes of log.
     pub(super) log_bytes_max: u64,
+    /// The size of the log and the free space beside it.
+    pub(super) disk_bytes: u64,
     state: State,
     /// A snapshot is due, however little was applied since the last one.
     wanted: Option<Kind>,
@@ -206,7 +211,12 @@ impl Snapshots {
     /// waits, for at most one further interval.
     fn has_enough_log(&self, state_bytes: u64, replica: &Replica) -> bool {
         let every_bytes = replica.options.snapshot_every_bytes;
-        let interval = interval(every_bytes, state_bytes, self.log_bytes_max);
+        let interval = interval(
+            every_bytes,
+            state_bytes,
+            self.log_bytes_max,
+            self.disk_bytes,
+        );
         let backlog = replica.node.commit_index().0 - replica.store.applied_index();
         let intervals = if backlog < BACKLOG_ENTRIES { 1 } else { 2 };
         self.bytes_since >= interval.saturating_mul(intervals)
@@ -342,10 +352,14 @@ impl Snapshots {
 }
 
 /// The bytes of log after which a snapshot of `state_bytes` is due.
-fn interval(every_bytes: u64, state_bytes: u64, log_bytes_max: u64) -> u64 {
+///
+/// Writes wait for the snapshot if the log fills the disk. So a small disk lowers the proportion, by
+/// at most half.
+fn interval(every_bytes: u64, state_bytes: u64, log_bytes_max: u64, disk_bytes: u64) -> u64 {
     let product = u128::from(every_bytes) * u128::from(state_bytes);
-    let scaled = u64::try_from(product / u128::from(PROPORTIONAL_FROM_BYTES));
-    every_bytes.max(scaled.unwrap_or(u64::MAX).min(log_bytes_max))
+    let scaled = u64::try_from(product / u128::from(PROPORTIONAL_FROM_BYTES)).unwrap_or(u64::MAX);
+    let room = disk_bytes.saturating_sub(state_bytes) / INTERVALS_ON_DISK;
+    every_bytes.max(room.clamp(scaled / 2, scaled).min(log_bytes_max))
 }
 
 #[cfg(test)]
@@ -354,10 +368,20 @@ mod tests {
 
     #[test]
     fn the_interval_grows_with_a_large_state_as_far_as_the_log_has_room() {
-        let mib = |state: u64, log: u64| interval(256 << 20, state << 20, log << 20) >> 20;
+        let mib =
+            |state: u64, log: u64| interval(256 << 20, state << 20, log << 20, u64::MAX) >> 20;
         let states = [0, 256, 512, 1024, 1 << 20];
         assert_eq!(states.map(|it| mib(it, 1024)), [256, 256, 512, 1024, 1024]);
         assert_eq!(states.map(|it| mib(it, 0)), [256; 5]);
-        assert_eq!(interval(u64::MAX, u64::MAX, 1), u64::MAX);
+        assert_eq!(interval(u64::MAX, u64::MAX, 1, 0), u64::MAX);
+    }
+
+    #[test]
+    fn small_disk_halves_the_interval() {
+        let mib = |disk: u64| interval(256 << 20, 1000 << 20, u64::MAX, disk << 20) >> 20;
+        assert_eq!(
+            [0, 3000, 4000, 5000, 9000].map(mib),
+            [500, 500, 750, 1000, 1000]
+        );
     }
 }

@@ -360,27 +360,32 @@ fn a_log_without_room_orders_a_snapshot_of_which_only_one_is_kept() {
 #[test]
 fn node_with_a_backlog_delays_its_snapshot_by_one_interval_at_most() {
     let first_snapshot = |writes: u64| {
-        let mut world = World::led(World::with(1, |options| {
+        let mut world = World::led(World::with(3, |options| {
             options.snapshot_every_bytes = 2 << 20;
-            (options.waiting_bytes, options.waiting_count) = (64 << 20, 100_000);
         }));
         world.checks_invariants = false;
-        world.hold_disk(1);
-        for _ in 0..writes {
-            world.write(1, Write::bare(put("k", &"v".repeat(900))));
+        world.isolate(3);
+        for _ in 0..writes / 100 {
+            for _ in 0..100 {
+                world.write(1, Write::bare(put("k", &"v".repeat(900))));
+            }
+            world.settle();
         }
-        world.run(20);
-        world.free_disk(1);
-        for _ in 0..100 {
+        world.rejoin(3);
+        for _ in 0..60 {
             world.run(1);
-            while let Some(fetch) = world.node_mut(1).fetches.pop() {
-                let range = world.node(1).disk.entries.range(fetch.range.clone());
-                let entries = Some(range.take(100).map(|(_, it)| it.clone()).collect());
-                world.handle(1, Input::Fetched { fetch, entries });
+            // The leader sends everything at once, and n3 applies it in portions.
+            for (id, portion) in [(1, usize::MAX), (3, 100)] {
+                while let Some(fetch) = world.node_mut(id).fetches.pop() {
+                    let range = world.node(id).disk.entries.range(fetch.range.clone());
+                    let entries = Some(range.take(portion).map(|(_, it)| it.clone()).collect());
+                    world.handle(id, Input::Fetched { fetch, entries });
+                }
             }
         }
-        world.node(1).orders[0].meta.id.index.0
+        world.node(3).orders[0].meta.id.index.0
     };
     // An interval has about 2,000 entries.
-    assert_eq!([5_000, 10_000].map(|it| first_snapshot(it) / 1_000), [2, 4]);
+    assert!((2_000..4_000).contains(&first_snapshot(5_000)));
+    assert!((4_000..5_000).contains(&first_snapshot(10_000)));
 }

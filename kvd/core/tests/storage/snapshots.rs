@@ -507,7 +507,8 @@ fn damage_anywhere_in_a_large_snapshot_is_found() {
     dir.load_newest().unwrap();
     assert!(read_out(&dir, 14).unwrap() == fs.bytes(&file));
 
-    let harms: [&dyn Fn(&SimFs, u64); 3] = [
+    type Harm<'a> = &'a dyn Fn(&SimFs, u64);
+    let harms: [Harm<'_>; 3] = [
         &|fs, at| fs.flip_bit(&file, at * 8),
         &|fs, at| fs.set_unreadable(&file, at),
         &|fs, at| fs.set_bytes(&file, &fs.bytes(&file)[..at as usize]),

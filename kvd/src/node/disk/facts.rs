@@ -63,7 +63,7 @@ impl FactFinder {
             log_bytes: self.log_bytes,
             sync_p50_us: percentile(50),
             sync_p99_us: percentile(99),
-            // Shown as 0 if the file system does not report it; nothing depends on it.
+            // Shown as 0 if the file system does not report it. That only brings snapshots forward.
             disk_free_bytes: OsFs.available_bytes(&self.data).unwrap_or(0),
             certificate_expires: humantime::format_rfc3339_seconds(certificate_ends).to_string(),
             longest_turn_us: u64::try_from(longest.as_micros()).unwrap_or(u64::MAX),

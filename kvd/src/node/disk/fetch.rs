@@ -13,7 +13,7 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use crate::node::data_fs::DataFs;
 use crate::node::inbox::Inbox;
 use crate::node::known_problems::KnownProblems;
-use kvd_core::driver::Input;
+use kvd_core::driver::{Driver, Input};
 use kvd_core::storage::snapshots::SnapshotDir;
 
 /// How long to wait before unreadable entries are requested again.
@@ -46,9 +46,20 @@ impl Fetcher {
     }
 
     /// Reads the entries, and reports them to the inbox.
-    pub(crate) fn start(self: Arc<Self>, fetch: Fetch, inbox: Inbox, problems: KnownProblems) {
+    pub(crate) fn start(
+        self: Arc<Self>,
+        fetch: Fetch,
+        driver: &Driver,
+        inbox: Inbox,
+        problems: KnownProblems,
+    ) {
+        // A follower that was only slow or cut off has watchers, and they need every entry.
+        let restarted = match fetch.purpose {
+            FetchPurpose::Peer(peer) => driver.has_just_restarted(peer).then_some(peer),
+            FetchPurpose::Apply | FetchPurpose::Repair(..) => None,
+        };
         tokio::spawn(async move {
-            let read = self.read(&fetch).await;
+            let read = self.read(&fetch, restarted).await;
             let entries = match read.map(|it| it.map(kvd_core::storage::open::core_entries)) {
                 Some(Ok(Ok(entries))) => Some(entries),
                 // The core sends a snapshot in place of the entries, or decides again.
@@ -65,16 +76,14 @@ impl Fetcher {
         });
     }
 
-    /// Returns `None` if a snapshot is quicker.
-    async fn read(self: Arc<Self>, fetch: &Fetch) -> Option<Read> {
+    /// Returns `None` if a snapshot is quicker for the `restarted` follower.
+    async fn read(self: Arc<Self>, fetch: &Fetch, restarted: Option<NodeId>) -> Option<Read> {
         let (range, max_bytes) = (fetch.range.start.0..fetch.range.end.0, fetch.max_bytes);
-        let follower = match fetch.purpose {
-            FetchPurpose::Apply => return Some(self.read_committed(range, max_bytes).await),
-            FetchPurpose::Peer(peer) => Some(peer),
-            FetchPurpose::Repair(..) => None,
-        };
+        if fetch.purpose == FetchPurpose::Apply {
+            return Some(self.read_committed(range, max_bytes).await);
+        }
         let read = move || {
-            let is_skipped = follower.is_some_and(|it| self.chooses_snapshot(it, range.start));
+            let is_skipped = restarted.is_some_and(|it| self.chooses_snapshot(it, range.start));
             (!is_skipped).then(|| self.reader.entries(range, max_bytes))
         };
         spawn_blocking(read).await.expect(NO_PANIC)

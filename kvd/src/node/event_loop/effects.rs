@@ -25,7 +25,7 @@ impl EventLoop {
                     self.observer.tally.note_job(&job);
                     self.disk.log.push(job);
                 }
-                Output::Fetch(fetch) => self.disk.fetch(fetch),
+                Output::Fetch(fetch) => self.disk.fetch(fetch, &self.shared.driver),
                 Output::Answer { client, frame } => self.answer(client, frame),
                 Output::View { client, view } => self.clients.hand_view(client, *view),
                 Output::WriteSnapshot(order) => {

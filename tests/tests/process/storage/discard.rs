@@ -100,17 +100,22 @@ fn named_nodes_discard_their_log_and_a_dead_one_is_said() {
 /// The leader still has all entries, because it keeps two snapshots.
 #[test]
 #[ignore = "slow"]
-fn returning_follower_gets_the_snapshot_only_if_that_is_smaller_than_the_log() {
+fn only_a_restarted_follower_gets_a_snapshot_that_is_smaller_than_the_log() {
     let mut cluster = Cluster::steady();
     let away = (cluster.leader() + 1) % 3;
     let others = [1, 2].map(|it| cluster.nodes[(away + it) % 3].name.clone());
     let discard = format!("log discard --timeout 60s {}", others.join(" "));
     let value = "v".repeat(512 << 10);
-    // Each case has 36 MiB of log. The second state has 38 MiB.
-    for (prefix, keys) in [("a", 4), ("b", 72)] {
+    // Each case has 36 MiB of log. The last state has 38 MiB.
+    for (prefix, keys, restarts, snapshots) in
+        [("a", 4, false, 0), ("a", 4, true, 1), ("b", 72, true, 1)]
+    {
         cluster.kvctl_line(&discard).ok();
         cluster.wait_converged();
-        cluster.nodes[away].kill();
+        match restarts {
+            true => cluster.nodes[away].kill(),
+            false => cluster.nodes[away].pause(),
+        }
         let line = |number| format!("{prefix}{}\t{value}\n", number % keys);
         let lines: String = (0..72).map(line).collect();
         cluster
@@ -118,10 +123,18 @@ fn returning_follower_gets_the_snapshot_only_if_that_is_smaller_than_the_log() {
             .ok();
         cluster.kvctl(&["compact"]).ok();
         cluster.kvctl_line(&discard).ok();
-        cluster.nodes[away].start();
+        match restarts {
+            true => cluster.nodes[away].start(),
+            false => cluster.nodes[away].resume(),
+        }
         cluster.wait_converged();
-        cluster.nodes[away].wait_logged("installed snapshot");
-        let log = cluster.nodes[away].log();
-        assert_eq!(log.matches("installed snapshot").count(), 1, "{log}");
+        let installed = || {
+            cluster.nodes[away]
+                .log()
+                .matches("installed snapshot")
+                .count()
+        };
+        kvd_tests::eventually("the line of the snapshot", || installed() >= snapshots);
+        assert_eq!(installed(), snapshots, "{keys} keys");
     }
 }

@@ -8,12 +8,19 @@ use raft_core::NodeId;
 use super::voters::Hindrance;
 use crate::driver::memory;
 use crate::driver::replica::Replica;
+use crate::driver::time::Tick;
+use crate::tick::TICK_MS;
+
+/// Ticks in which a leader finds out what a restarted peer lacks.
+const RETURN_TICKS: u64 = 2_000 / TICK_MS;
 
 /// The other members.
 #[derive(Debug, Default)]
 pub(crate) struct Peers {
     /// Boot counter of each peer, as of its last link.
     boots: BTreeMap<NodeId, u64>,
+    /// When each peer was last found to have restarted.
+    restarts: BTreeMap<NodeId, Tick>,
 }
 
 impl Peers {
@@ -32,9 +39,16 @@ impl Peers {
         replica.announce_machines(peer);
         let before = self.boots.insert(peer, boot_counter);
         if before.is_some_and(|before| before < boot_counter) {
+            self.restarts.insert(peer, replica.now);
             replica.machines.remove(&peer);
             replica.node.on_peer_restarted(peer);
         }
+    }
+
+    pub(crate) fn has_just_restarted(&self, peer: NodeId, now: Tick) -> bool {
+        self.restarts
+            .get(&peer)
+            .is_some_and(|at| now < *at + RETURN_TICKS)
     }
 
     /// One line for each member with a problem that this node can see. Members report other
