@@ -1,11 +1,10 @@
 //! Reads old entries on another thread: a page fault must not stop the loop.
 
-use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_core::{Entry, EntryId, Fetch, FetchPurpose, NodeId};
+use raft_core::{Entry, Fetch, FetchPurpose};
 use raft_log::{ReadError, Reader, StoredEntry};
 use tokio::sync::Mutex;
 use tokio::task::{JoinHandle, spawn_blocking};
@@ -31,8 +30,6 @@ pub(crate) struct Fetcher {
     snapshots: SnapshotDir<DataFs>,
     /// The portion of a replay that is read while the one before is applied, and its first index.
     ahead: Mutex<Option<(u64, JoinHandle<Read>)>>,
-    /// The snapshot that was last chosen for each follower. If it does not arrive, the log follows.
-    chosen: Mutex<HashMap<NodeId, EntryId>>,
 }
 
 impl Fetcher {
@@ -41,7 +38,6 @@ impl Fetcher {
             reader,
             snapshots,
             ahead: Mutex::default(),
-            chosen: Mutex::default(),
         })
     }
 
@@ -54,12 +50,10 @@ impl Fetcher {
         problems: KnownProblems,
     ) {
         // A follower that was only slow or cut off has watchers, and they need every entry.
-        let restarted = match fetch.purpose {
-            FetchPurpose::Peer(peer) => driver.has_just_restarted(peer).then_some(peer),
-            FetchPurpose::Apply | FetchPurpose::Repair(..) => None,
-        };
+        let may_skip =
+            matches!(fetch.purpose, FetchPurpose::Peer(it) if driver.has_just_restarted(it));
         tokio::spawn(async move {
-            let read = self.read(&fetch, restarted).await;
+            let read = self.read(&fetch, may_skip).await;
             let entries = match read.map(|it| it.map(kvd_core::storage::open::core_entries)) {
                 Some(Ok(Ok(entries))) => Some(entries),
                 // The core sends a snapshot in place of the entries, or decides again.
@@ -76,14 +70,14 @@ impl Fetcher {
         });
     }
 
-    /// Returns `None` if a snapshot is quicker for the `restarted` follower.
-    async fn read(self: Arc<Self>, fetch: &Fetch, restarted: Option<NodeId>) -> Option<Read> {
+    /// Returns `None` if the entries may be skipped, and a snapshot is quicker.
+    async fn read(self: Arc<Self>, fetch: &Fetch, may_skip: bool) -> Option<Read> {
         let (range, max_bytes) = (fetch.range.start.0..fetch.range.end.0, fetch.max_bytes);
         if fetch.purpose == FetchPurpose::Apply {
             return Some(self.read_committed(range, max_bytes).await);
         }
         let read = move || {
-            let is_skipped = restarted.is_some_and(|it| self.chooses_snapshot(it, range.start));
+            let is_skipped = may_skip && self.is_snapshot_smaller(range.start);
             (!is_skipped).then(|| self.reader.entries(range, max_bytes))
         };
         spawn_blocking(read).await.expect(NO_PANIC)
@@ -109,17 +103,14 @@ impl Fetcher {
         Ok(entries)
     }
 
-    fn chooses_snapshot(&self, follower: NodeId, next: u64) -> bool {
-        self.snapshot_shorter_than_log(next)
-            .is_some_and(|id| self.chosen.blocking_lock().insert(follower, id) != Some(id))
-    }
-
-    /// The newest snapshot, if it is smaller than the entries from `next` on that it covers. What
+    /// Whether the newest snapshot is smaller than the entries from `next` on that it covers. What
     /// cannot be measured is left to the read of the log.
-    fn snapshot_shorter_than_log(&self, next: u64) -> Option<EntryId> {
-        let newest = self.snapshots.list().ok()?.pop()?;
+    fn is_snapshot_smaller(&self, next: u64) -> bool {
+        let Ok(Some(newest)) = self.snapshots.list().map(|mut all| all.pop()) else {
+            return false;
+        };
         let covered = self.reader.hold(next..newest.id.index.0 + 1, u64::MAX);
-        (covered.ok()?.bytes() > newest.bytes.max(SHORT_LOG_BYTES)).then_some(newest.id)
+        covered.is_ok_and(|it| it.bytes() > newest.bytes.max(SHORT_LOG_BYTES))
     }
 }
 

@@ -106,16 +106,15 @@ fn only_a_restarted_follower_gets_a_snapshot_that_is_smaller_than_the_log() {
     let others = [1, 2].map(|it| cluster.nodes[(away + it) % 3].name.clone());
     let discard = format!("log discard --timeout 60s {}", others.join(" "));
     let value = "v".repeat(512 << 10);
-    // Each case has 36 MiB of log. The last state has 38 MiB.
-    for (prefix, keys, restarts, snapshots) in
-        [("a", 4, false, 0), ("a", 4, true, 1), ("b", 72, true, 1)]
-    {
+    // Each case has 36 MiB of log. Only the first gets a snapshot: the last state has 38 MiB.
+    for (prefix, keys, restarts) in [("a", 4, true), ("a", 4, false), ("b", 72, true)] {
         cluster.kvctl_line(&discard).ok();
         cluster.wait_converged();
         match restarts {
             true => cluster.nodes[away].kill(),
             false => cluster.nodes[away].pause(),
         }
+        cluster.nodes[(away + 2) % 3].wait_logged("link down");
         let line = |number| format!("{prefix}{}\t{value}\n", number % keys);
         let lines: String = (0..72).map(line).collect();
         cluster
@@ -134,7 +133,7 @@ fn only_a_restarted_follower_gets_a_snapshot_that_is_smaller_than_the_log() {
                 .matches("installed snapshot")
                 .count()
         };
-        kvd_tests::eventually("the line of the snapshot", || installed() >= snapshots);
-        assert_eq!(installed(), snapshots, "{keys} keys");
+        kvd_tests::eventually("the line of the snapshot", || installed() > 0);
+        assert_eq!(installed(), 1, "{keys} keys, restarts: {restarts}");
     }
 }
