@@ -354,11 +354,14 @@ impl<F: Fs> SnapshotDir<F> {
     /// # Panics
     /// As for [`SnapshotDir::write`].
     pub fn carry_out(&self, order: &SnapshotOrder) -> Result<WrittenSnapshot, SnapshotDirError> {
-        if !self.adopt(Name::of(order.meta.id))? {
+        let name = Name::of(order.meta.id);
+        // An adopted snapshot may have been read only from the page cache.
+        let is_new = !self.adopt(name)?;
+        if is_new {
             self.write_file(&order.view, &order.meta, order.only_one)?;
         }
         let keep = if order.only_one { 1 } else { self.options.keep };
-        let oldest_kept = self.prune_after(Some(Name::of(order.meta.id)), keep)?;
+        let oldest_kept = self.prune_after(is_new.then_some(name), keep)?;
         Ok(WrittenSnapshot {
             meta: order.meta.clone(),
             oldest_kept,
