@@ -137,7 +137,7 @@ pub use mirrored::{MirroredFile, Report};
 pub use mmap::exit_on_unreadable_pages;
 pub use options::{Binding, Options, OptionsError, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
 pub use preparer_thread::PreparerThread;
-pub use reader::{Held, OpenFiles, Reader, StoredEntry};
+pub use reader::{Held, Reader, StoredEntry};
 pub use replay::Replay;
 pub use scrub::{Scrub, Scrubbed};
 pub use segment::Preparer;

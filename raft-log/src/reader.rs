@@ -9,7 +9,6 @@ use bytes::{Buf, Bytes};
 use crate::error::{Corruption, IoFault, ReadError};
 use crate::format::{BadRecord, Check, Fault, HEAD_BYTES, PREFIX_BYTES, Stored, decode_stored};
 use crate::fs::{Fs, Map};
-use crate::segment::Segment;
 use crate::view::{Part, Shared};
 
 /// An entry as it was stored. Its checksum is the original one, and was verified by this read.
@@ -49,18 +48,6 @@ impl<F: Fs> Clone for Reader<F> {
 pub struct Held<F: Fs> {
     parts: Vec<Part<F>>,
     cluster: u32,
-}
-
-/// Files of a log that stay open. The thread that drops them frees the blocks of the purged ones.
-#[derive(Debug)]
-pub struct OpenFiles<F: Fs>(Vec<Arc<Segment<F>>>);
-
-impl<F: Fs> OpenFiles<F> {
-    /// Their size.
-    #[must_use]
-    pub fn bytes(&self) -> u64 {
-        self.0.iter().map(|segment| segment.bytes).sum()
-    }
 }
 
 impl<F: Fs> Reader<F> {
@@ -128,17 +115,6 @@ impl<F: Fs> Reader<F> {
             parts,
             cluster: self.shared.cluster,
         })
-    }
-
-    /// Keeps the segments open that end at or before `index`, so that their purge is quick.
-    #[must_use]
-    pub fn files_through(&self, index: u64) -> OpenFiles<F> {
-        let view = self.shared.view();
-        let ended = view
-            .segments
-            .iter()
-            .take_while(|it| it.next_index() - 1 <= index);
-        OpenFiles(ended.map(|it| Arc::clone(&it.segment)).collect())
     }
 
     /// The file of an entry, and the bytes of the file that hold its payload. Tests damage them.

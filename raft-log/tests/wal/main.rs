@@ -18,7 +18,6 @@ mod group;
 mod large;
 mod mirrored;
 mod nonce;
-mod open_files;
 mod preparer_thread;
 mod random;
 mod recycled;

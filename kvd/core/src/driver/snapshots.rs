@@ -46,9 +46,6 @@ const PROPORTIONAL_FROM_BYTES: u64 = 256 << 20;
 /// The intervals of log for which a disk should have room, beside the next snapshot.
 const INTERVALS_ON_DISK: u64 = 4;
 
-/// A node with this many committed entries left to apply is catching up.
-const BACKLOG_ENTRIES: u64 = 4096;
-
 /// The kind of a snapshot. A later variant includes the earlier one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
@@ -207,21 +204,6 @@ impl Snapshots {
         }
     }
 
-    /// A snapshot would slow down a node that is catching up, and be out of date at once. So it
-    /// waits, for at most one further interval.
-    fn has_enough_log(&self, state_bytes: u64, replica: &Replica) -> bool {
-        let every_bytes = replica.options.snapshot_every_bytes;
-        let interval = interval(
-            every_bytes,
-            state_bytes,
-            self.log_bytes_max,
-            self.disk_bytes,
-        );
-        let backlog = replica.node.commit_index().0 - replica.store.applied_index();
-        let intervals = if backlog < BACKLOG_ENTRIES { 1 } else { 2 };
-        self.bytes_since >= interval.saturating_mul(intervals)
-    }
-
     /// Orders a snapshot when one is due.
     ///
     /// A snapshot covers only entries that are synced here, so that the log continues from it. The
@@ -250,9 +232,15 @@ impl Snapshots {
             || replica.space.has_starved(replica.now)
             || replica.space.is_blocked(replica.now);
         let starved = waits_for_room && replica.node.storage().first_index() <= applied;
+        let interval = interval(
+            replica.options.snapshot_every_bytes,
+            state_bytes,
+            self.log_bytes_max,
+            self.disk_bytes,
+        );
         let due = self.wanted.is_some()
             || self.wanted_through > self.newest
-            || self.has_enough_log(state_bytes, replica);
+            || self.bytes_since >= interval;
         let first = replica.node.storage().first_index();
         self.damaged_at.take_if(|index| *index < first); // Purged meanwhile.
         let damaged = self.damaged_at.is_some_and(|index| index <= applied);

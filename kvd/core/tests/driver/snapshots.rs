@@ -356,36 +356,3 @@ fn a_log_without_room_orders_a_snapshot_of_which_only_one_is_kept() {
         world.node(1).driver.store().applied_index()
     );
 }
-
-#[test]
-fn node_with_a_backlog_delays_its_snapshot_by_one_interval_at_most() {
-    let first_snapshot = |writes: u64| {
-        let mut world = World::led(World::with(3, |options| {
-            options.snapshot_every_bytes = 2 << 20;
-        }));
-        world.checks_invariants = false;
-        world.isolate(3);
-        for _ in 0..writes / 100 {
-            for _ in 0..100 {
-                world.write(1, Write::bare(put("k", &"v".repeat(900))));
-            }
-            world.settle();
-        }
-        world.rejoin(3);
-        for _ in 0..60 {
-            world.run(1);
-            // The leader sends everything at once, and n3 applies it in portions.
-            for (id, portion) in [(1, usize::MAX), (3, 100)] {
-                while let Some(fetch) = world.node_mut(id).fetches.pop() {
-                    let range = world.node(id).disk.entries.range(fetch.range.clone());
-                    let entries = Some(range.take(portion).map(|(_, it)| it.clone()).collect());
-                    world.handle(id, Input::Fetched { fetch, entries });
-                }
-            }
-        }
-        world.node(3).orders[0].meta.id.index.0
-    };
-    // An interval has about 2,000 entries.
-    assert!((2_000..4_000).contains(&first_snapshot(5_000)));
-    assert!((4_000..5_000).contains(&first_snapshot(10_000)));
-}

@@ -8,7 +8,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use raft_log::{Fs, OpenFiles, Preparer, PreparerThread, WalError};
+use raft_log::{Fs, Preparer, PreparerThread, WalError};
 use tokio::sync::mpsc::UnboundedSender;
 
 use super::disk_delay::DiskDelay;
@@ -33,9 +33,6 @@ const LIGHT_BYTES: u64 = 32 << 10;
 
 /// The same while nothing is written: other files can fill the disk too.
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);
-
-/// The system takes too long to free the blocks of a purge from this size on.
-const LARGE_PURGE_BYTES: u64 = 128 << 20;
 
 enum Order {
     Jobs(Vec<LogJob>),
@@ -106,7 +103,6 @@ impl LogThread {
                         uses_reserve: false,
                         had_space_at: None,
                         lacks_space: false,
-                        purged: None,
                         problems: KnownProblems::default(),
                     },
                     &inbox,
@@ -200,8 +196,6 @@ struct Loop<F: Fs> {
     had_space_at: Option<(Instant, u64)>,
     /// The last result of a measurement.
     lacks_space: bool,
-    /// The files of a large purge that is queued.
-    purged: Option<OpenFiles<F>>,
     problems: KnownProblems,
 }
 
@@ -255,8 +249,6 @@ impl<F: Fs> Loop<F> {
             if writes && !self.delay.wait() {
                 return Ok(End::Abandon);
             }
-            // Waiting entries need the space at once.
-            self.purged.take_if(|_| full);
             full = self.work(begun)?;
             dirty = true;
             if let Next::End(end) = next {
@@ -272,7 +264,7 @@ impl<F: Fs> Loop<F> {
             match order {
                 Order::Jobs(jobs) => {
                     *writes |= jobs.iter().any(is_write);
-                    jobs.into_iter().for_each(|job| self.push(job));
+                    jobs.into_iter().for_each(|job| self.worker.push(job));
                 }
                 Order::UseReserve => self.uses_reserve = true,
                 Order::Look => {}
@@ -284,33 +276,12 @@ impl<F: Fs> Loop<F> {
         Next::Work
     }
 
-    fn push(&mut self, job: LogJob) {
-        if let LogJob::Purge { through } = &job {
-            let files = self.worker.reader().files_through(through.index.0);
-            self.purged = Some(files).filter(|it| it.bytes() >= LARGE_PURGE_BYTES);
-        }
-        self.worker.push(job);
-    }
-
-    /// Frees the files of a large purge on another thread, unless the disk needs their space.
-    fn free_purged(&mut self, report: &LogReport) -> Result<(), WalError> {
-        if let Some(purged) = self.purged.take()
-            && !report.full
-            && !self.lacks_space_while_idle()?
-        {
-            // If no thread starts, they are dropped here.
-            let _ = std::thread::Builder::new().spawn(move || drop(purged));
-        }
-        Ok(())
-    }
-
     /// Writes what was taken. `begun`: when the disk began to work on it.
     fn work(&mut self, begun: Instant) -> Result<bool, Failure> {
         let mut report = match std::mem::take(&mut self.uses_reserve) {
             true => self.worker.work_in_reserve()?,
             false => self.worker.work()?,
         };
-        self.free_purged(&report)?;
         report.sync_us = Some(micros_since(begun));
         report.full |= self.lacks_free_space(&report)?;
         let full = report.full;
