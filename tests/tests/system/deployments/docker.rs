@@ -56,9 +56,10 @@ fn compose_starts_replaces_its_secret_and_upgrades() {
 fn old_builder_makes_an_image_that_serves_in_one_line() {
     on_docker(|| {
         let line = |start| CONTAINERS.lines().find(|it| it.starts_with(start)).unwrap();
-        // Some sources are links.
+        // Some sources are links. Those in `target` point into an image.
         let export = format!("docker build -f - -o context {ROOT:?} <<<$'FROM scratch\\nCOPY . /'");
-        assert_eq!(shell(&format!("{export}; find context -xtype l")).ok(), "");
+        let broken_links = "find context -xtype l -not -path 'context/target/*'";
+        assert_eq!(shell(&format!("{export}; {broken_links}")).ok(), "");
         shell(MAKE_RUST_IMAGE).ok();
         shell(&format!(
             "docker rmi {IMAGE}; DOCKER_BUILDKIT=0 {}",
