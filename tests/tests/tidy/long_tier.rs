@@ -141,3 +141,13 @@ fn run_from_a_hook_of_git_leaves_the_branch_alone() {
     repository.run("GIT_DIR=$PWD/.git .ci/long a").ok();
     assert_eq!(repository.run("git branch").ok(), before);
 }
+
+#[test]
+fn second_run_of_a_commit_gets_clean_files_and_the_same_head() {
+    let parts = "part a 'test ! -s kvd/code && echo left >kvd/code'";
+    let Some(repository) = Repository::with_parts(parts) else {
+        return;
+    };
+    let run = ".ci/long a >&2; stat -c %y target/long/.git/HEAD";
+    assert_eq!(repository.run(run).ok(), repository.run(run).ok());
+}
