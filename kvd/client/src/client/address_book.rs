@@ -67,6 +67,12 @@ impl AddressBook {
         })
     }
 
+    /// Whether the last attempt at each address has timed out.
+    pub(crate) fn is_silent(&self) -> bool {
+        let timed_out = |entry: &Entry| entry.found == Some(Reachability::TimedOut);
+        self.entries.iter().all(timed_out)
+    }
+
     /// Learns from a greeting which node has this address, and who the members are.
     pub(crate) fn greeted(&mut self, target: &Target, greeting: &Greeting) {
         if let Some(entry) = self.entry_of(&target.address) {

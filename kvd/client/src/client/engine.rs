@@ -23,8 +23,7 @@ use super::pulse::Pulse;
 use super::requests::{Call, CallError, Requests, Step, Ticket};
 use super::seeds::Seeds;
 
-/// How long one attempt to connect may take, including the greeting, unless its
-/// head start is longer.
+/// How long one attempt to connect may usually take, including the greeting.
 const DIAL_MAX: Duration = Duration::from_secs(2);
 /// After this silence, the engine checks whether the port of the node is still open. This detects a
 /// killed process.
@@ -558,8 +557,18 @@ impl Engine {
         STAGGER * HEAD_STARTS[self.redirections]
     }
 
+    /// If no node answers in time, the link or this machine may be slow. Attempts that are all cut
+    /// short would only add to the load, so they get as long as a node waits for them.
+    fn dial_patience(&self) -> Duration {
+        let least = match self.addresses.is_silent() {
+            true => raft_net::limits::HANDSHAKE_TIMEOUT,
+            false => DIAL_MAX,
+        };
+        least.max(self.head_start())
+    }
+
     fn start_dial(&mut self, target: Target) {
-        let patience = DIAL_MAX.max(self.head_start());
+        let patience = self.dial_patience();
         let dial = self.dial.clone();
         let cluster = self.options.cluster;
         self.tasks.spawn(async move {

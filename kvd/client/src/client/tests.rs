@@ -312,6 +312,28 @@ async fn a_lost_link_is_replaced_however_late_the_preferred_leader_answers() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn nodes_are_reached_if_each_connection_takes_seconds() {
+    for names in [&["n1"][..], &["n1", "n2", "n3"]] {
+        let mut nodes = nodes(names, |_, request, _| done(request));
+        let slow = |name: &String| (name.clone(), Duration::from_secs(4));
+        nodes.delays = nodes.names.iter().map(slow).collect();
+        let (client, _) = nodes.client(names, |it| it.timeout = Duration::from_secs(10));
+        client.write(put("a")).await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_closed_port_is_dialled_often_beside_a_silent_node() {
+    let nodes = nodes(&["n1", "n2"], |_, _, _| Act::Nothing)
+        .without("n1", Reachability::TimedOut)
+        .without("n2", Reachability::ConnectionRefused);
+    let (client, seen) = nodes.client(&["n1", "n2"], |it| it.timeout = Duration::from_secs(20));
+    client.connect().await.unwrap_err();
+    let dialled = seen.lock().unwrap().dialled.len();
+    assert!(dialled >= 18, "dialled {dialled} times");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_client_that_waits_for_a_greeting_keeps_dialling() {
     let nodes = nodes(&["n1"], |_, _, _| Act::Nothing);
     let nodes = nodes.without("n1", Reachability::ConnectionRefused);
