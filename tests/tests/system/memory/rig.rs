@@ -188,7 +188,7 @@ impl Rig {
         self.cluster.nodes[node].stop();
     }
 
-    /// Starts the stopped nodes, and waits until all are ready.
+    /// Starts the stopped nodes, and waits until all are ready or outrun.
     pub(super) fn start_stopped(&mut self) {
         self.note("the stopped nodes start");
         self.cluster.start_all();
@@ -197,8 +197,13 @@ impl Rig {
 
     /// A snapshot advances by one small window per round trip, and in a storm those depend on the
     /// machine. So the patience begins again when more of one has arrived than ever before.
+    ///
+    /// Writers wait only for a majority, so they can outrun a busy follower for as long as they
+    /// go on. Its second snapshot ends the wait. It must catch up when the crowds have left.
     fn wait_ready(&self, node: usize) {
         let node = &self.cluster.nodes[node];
+        let installed = || node.log().matches("installed snapshot").count();
+        let installed_before = installed();
         let mut most_bytes = 0;
         let mut attempt = || {
             let answer = node.get("/readyz");
@@ -209,6 +214,10 @@ impl Rig {
             let bytes: u64 = files.flat_map(|it| it.metadata()).map(|it| it.len()).sum();
             match answer {
                 Some(answer) if answer.code == 200 => Ok(true),
+                _ if installed() >= installed_before + 2 => {
+                    self.note(format!("the writers outrun {}", node.name));
+                    Ok(true)
+                }
                 _ if bytes > most_bytes => {
                     most_bytes = bytes;
                     Ok(false)
