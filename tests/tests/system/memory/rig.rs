@@ -188,19 +188,26 @@ impl Rig {
         self.cluster.nodes[node].stop();
     }
 
-    /// Starts the stopped nodes, and waits until all are ready or outrun.
+    /// Starts the stopped nodes, and waits until all are ready.
     pub(super) fn start_stopped(&mut self) {
+        self.start_and_wait(false);
+    }
+
+    /// As [`Rig::start_stopped`]. Writers wait only for a majority, so they can outrun a busy
+    /// follower for as long as they go on. Its second snapshot ends the wait.
+    pub(super) fn start_stopped_under_load(&mut self) {
+        self.start_and_wait(true);
+    }
+
+    fn start_and_wait(&mut self, may_be_outrun: bool) {
         self.note("the stopped nodes start");
         self.cluster.start_all();
-        (0..self.cluster.nodes.len()).for_each(|node| self.wait_ready(node));
+        (0..self.cluster.nodes.len()).for_each(|node| self.wait_ready(node, may_be_outrun));
     }
 
     /// A snapshot advances by one small window per round trip, and in a storm those depend on the
     /// machine. So the patience begins again when more of one has arrived than ever before.
-    ///
-    /// Writers wait only for a majority, so they can outrun a busy follower for as long as they
-    /// go on. Its second snapshot ends the wait. It must catch up when the crowds have left.
-    fn wait_ready(&self, node: usize) {
+    fn wait_ready(&self, node: usize, may_be_outrun: bool) {
         let node = &self.cluster.nodes[node];
         let installed = || node.log().matches("installed snapshot").count();
         let installed_before = installed();
@@ -214,7 +221,7 @@ impl Rig {
             let bytes: u64 = files.flat_map(|it| it.metadata()).map(|it| it.len()).sum();
             match answer {
                 Some(answer) if answer.code == 200 => Ok(true),
-                _ if installed() >= installed_before + 2 => {
+                _ if may_be_outrun && installed() >= installed_before + 2 => {
                     self.note(format!("the writers outrun {}", node.name));
                     Ok(true)
                 }

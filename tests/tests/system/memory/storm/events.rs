@@ -26,18 +26,18 @@ impl Event {
             Event::LargeDelete => stock.delete(rig, "bulk"),
             Event::Restart(node) => {
                 rig.stop(node);
-                rig.start_stopped();
+                rig.start_stopped_under_load();
             }
             Event::CrashOfLeader => {
                 rig.crash(rig.leader());
-                rig.start_stopped();
+                rig.start_stopped_under_load();
             }
             Event::ReturnToSnapshot => {
                 rig.crash((rig.leader() + 1) % 3);
                 stock.delete(rig, "spare");
                 stock.top_up(rig, Duration::from_secs(1));
                 rig.discard_logs();
-                rig.start_stopped();
+                rig.start_stopped_under_load();
             }
             Event::NewMember => rig.cluster.add_node("n4", &["add", "--timeout", "60s"]),
         }
