@@ -373,6 +373,13 @@ impl SimFs {
         self.set_bytes(path, &bytes);
     }
 
+    /// Flips one synced bit of a file on the disk only, so that the cache hides the damage.
+    pub fn flip_stored_bit(&self, path: &Path, bit: u64) {
+        if let Ok(inode) = self.disk().find(path) {
+            inode_lock(&inode).durable[(bit / 8) as usize] ^= 1 << (bit % 8);
+        }
+    }
+
     /// The content of a file; empty if it does not exist.
     #[must_use]
     pub fn bytes(&self, path: &Path) -> Vec<u8> {

@@ -80,6 +80,17 @@ fn older_snapshot_stays_if_the_newest_is_damaged() {
 }
 
 #[test]
+fn older_snapshot_stays_if_the_cache_hides_damage_in_an_adopted_one() {
+    let fs = disk(0);
+    let dir = open_snapshots(&fs);
+    let newest = dir.list().unwrap().pop().unwrap();
+    fs.flip_stored_bit(&newest.file, 8 * 500);
+    let refused = dir.carry_out(&order(40, true));
+    assert!(matches!(refused, Err(SnapshotDirError::Damaged { .. })));
+    assert_eq!(indexes(&dir), [30, 40]);
+}
+
+#[test]
 fn only_a_snapshot_that_replaces_all_others_uses_the_reserve() {
     let reserve_bytes = 1 << 20;
     let fs = disk(reserve_bytes / 2);

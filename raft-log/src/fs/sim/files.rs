@@ -224,6 +224,17 @@ impl File for SimFile {
         Ok(end - start)
     }
 
+    fn read_stored_at(&self, bytes: &mut [u8], offset: u64) -> io::Result<usize> {
+        let count = self.read_at(bytes, offset)?;
+        let inode = inode_lock(&self.handle.inode);
+        // The system would write dirty pages first, so a file that has some reads as in the cache.
+        let stored = inode.durable.get(offset as usize..offset as usize + count);
+        if let Some(stored) = stored.filter(|_| inode.dirty.is_empty()) {
+            bytes[..count].copy_from_slice(stored);
+        }
+        Ok(count)
+    }
+
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         let mut disk = self.handle.disk()?;
         match disk.enter() {
