@@ -88,6 +88,12 @@ impl Budget {
         self.0 / 32
     }
 
+    /// For the copy of the entries that share a sync of the log. Beyond 8 MiB a sync adds little to
+    /// the time of its write.
+    pub fn group_bytes(self) -> u64 {
+        (self.0 / 32).min(8 << 20)
+    }
+
     /// For the writes that wait for their answers.
     pub fn waiting_bytes(self) -> u64 {
         self.0 / 8

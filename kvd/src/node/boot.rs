@@ -93,6 +93,7 @@ pub(super) fn boot(
     recovered.wal.zero_on_demand();
     let reader = recovered.wal.reader();
     let mut worker = LogWorker::new(recovered.wal);
+    worker.limit_group(found.budget.group_bytes());
     let mut space = worker.work()?;
     if space.prepared_bytes == 0 {
         // Prepared at start, so that the first write does not wait for it.

@@ -13,6 +13,7 @@ mod connections;
 mod deletes;
 mod readers;
 mod sessions;
+mod stalls;
 mod starts;
 
 const MIB: usize = 1 << 20;

@@ -6,6 +6,9 @@
 //!       --> one sync --> purge --> report
 //! ```
 //!
+//! The log copies the entries of a sync into a buffer, and keeps that buffer. So a backlog beyond
+//! the [limit](LogWorker::limit_group) takes several syncs.
+//!
 //! A part that finds no space stays queued, with the parts behind it. Repaired entries are written
 //! all the same.
 //!
@@ -75,6 +78,14 @@ pub struct LogWorker<F: Fs> {
     reported: PersistId,
     /// Up to this part, written or not, no copy of a damaged entry waits.
     repaired: PersistId,
+    /// See [`LogWorker::limit_group`].
+    group_bytes_max: u64,
+}
+
+/// The entries that were appended for the next sync.
+struct Group {
+    bytes: u64,
+    bytes_max: u64,
 }
 
 impl<F: Fs> LogWorker<F> {
@@ -89,7 +100,13 @@ impl<F: Fs> LogWorker<F> {
             written: PersistId(0),
             reported: PersistId(0),
             repaired: PersistId(0),
+            group_bytes_max: u64::MAX,
         }
+    }
+
+    /// Sets the most bytes of entries that share a sync. A longer entry is synced alone.
+    pub fn limit_group(&mut self, bytes: u64) {
+        self.group_bytes_max = bytes;
     }
 
     /// Queues a job for the next [`work`](LogWorker::work).
@@ -112,7 +129,7 @@ impl<F: Fs> LogWorker<F> {
         }
     }
 
-    /// Carries out all queued jobs, with one sync for all entries, and reports.
+    /// Carries out all queued jobs, with one sync for each group of entries, and reports.
     ///
     /// If there is no space for a part, that part and those behind it stay queued. Earlier parts
     /// are durable and reported, and the report says [`full`](LogReport::full). Call again later:
@@ -217,8 +234,12 @@ impl<F: Fs> LogWorker<F> {
 
     /// Writes parts until one finds no space; returns whether that happened.
     fn write_persists(&mut self) -> Result<bool, WalError> {
+        let mut group = Group {
+            bytes: 0,
+            bytes_max: self.group_bytes_max,
+        };
         while let Some(persist) = self.persists.front_mut() {
-            match write(&mut self.wal, persist) {
+            match write(&mut self.wal, persist, &mut group) {
                 Err(WalError::NoSpace { .. }) => return Ok(true),
                 result => result?,
             }
@@ -327,6 +348,20 @@ impl<F: Fs> LogWorker<F> {
     }
 }
 
+impl Group {
+    /// Adds the first entries that fit, and returns their number. An empty group takes at least one.
+    fn take(&mut self, entries: &[Entry]) -> usize {
+        let fits = |entry: &&Entry| {
+            let fits = self.bytes == 0 || self.bytes + entry.bytes() <= self.bytes_max;
+            if fits {
+                self.bytes += entry.bytes();
+            }
+            fits
+        };
+        entries.iter().take_while(fits).count()
+    }
+}
+
 fn hard_state<F: Fs>(wal: &Wal<F>) -> HardState {
     let (term, vote) = wal.hard_state();
     HardState {
@@ -337,7 +372,11 @@ fn hard_state<F: Fs>(wal: &Wal<F>) -> HardState {
 
 /// Writes one part to the log. After `NoSpace` it can be written again: completed steps are not
 /// repeated.
-fn write<F: Fs>(wal: &mut Wal<F>, persist: &mut Persist) -> Result<(), WalError> {
+fn write<F: Fs>(
+    wal: &mut Wal<F>,
+    persist: &mut Persist,
+    group: &mut Group,
+) -> Result<(), WalError> {
     if let Some(meta) = persist.snapshot.take() {
         let EntryId { index, term } = meta.id;
         if persist.snapshot_keeps_log {
@@ -354,8 +393,17 @@ fn write<F: Fs>(wal: &mut Wal<F>, persist: &mut Persist) -> Result<(), WalError>
     if first.index.0 <= wal.last_index() {
         wal.truncate_suffix(first.index.0)?;
     }
-    let entries: Vec<EntryRef<'_>> = persist.entries.iter().map(entry_ref).collect();
-    wal.append(&entries)
+    loop {
+        let count = group.take(&persist.entries);
+        let entries: Vec<EntryRef<'_>> = persist.entries[..count].iter().map(entry_ref).collect();
+        wal.append(&entries)?;
+        persist.entries.drain(..count);
+        if persist.entries.is_empty() {
+            return Ok(());
+        }
+        wal.sync()?;
+        group.bytes = 0;
+    }
 }
 
 /// Writes copies of damaged entries that are still part of the log.

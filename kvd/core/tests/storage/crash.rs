@@ -167,8 +167,11 @@ fn run_until(base: &SimFs, call: u64) -> (SimFs, bool, Promised) {
             return (fs, false, Promised::default());
         }
     };
+    let mut worker = LogWorker::new(wal);
+    // The longer parts take several syncs.
+    worker.limit_group(2_000);
     let mut life = Life {
-        worker: LogWorker::new(wal),
+        worker,
         snapshots,
         promised: Promised::default(),
         part: 0,

@@ -49,6 +49,46 @@ fn parts_that_wait_together_share_one_sync() {
 }
 
 #[test]
+fn backlog_beyond_the_limit_takes_a_sync_for_each_group() {
+    let entry_bytes = entry(3, 1).bytes();
+    // The limit, and the syncs for a part of five entries and one of two.
+    for (limit, syncs) in [(1, 7), (3 * entry_bytes, 3), (7 * entry_bytes, 1)] {
+        let fs = fresh(1);
+        let mut worker = worker(&fs);
+        let first = persist(1, hard_state(1, None), entries(1..=2, 1));
+        worker.push(LogJob::Persist(first));
+        work(&mut worker);
+        worker.limit_group(limit);
+        let before = fs.syncs();
+        worker.push(LogJob::Persist(persist(2, None, entries(3..=7, 1))));
+        worker.push(LogJob::Persist(persist(3, None, entries(8..=9, 1))));
+        assert_eq!(work(&mut worker).persisted, Some(PersistId(3)));
+        assert_eq!(fs.syncs() - before, syncs, "limit {limit}");
+        assert_eq!(worker.reader().last_index(), 9);
+    }
+}
+
+#[test]
+fn part_that_finds_space_for_some_groups_is_reported_when_all_are_written() {
+    let fs = fresh(1);
+    let mut worker = worker(&fs);
+    worker.limit_group(1);
+    let first = persist(1, hard_state(1, None), entries(1..=3, 1));
+    worker.push(LogJob::Persist(first));
+    work(&mut worker);
+    fs.set_capacity(Some(0));
+    worker.push(LogJob::Persist(persist(2, None, entries(4..=120, 1))));
+    let report = work(&mut worker);
+    assert_eq!((report.full, report.persisted), (true, None));
+    let written = worker.reader().last_index();
+    assert!((4..120).contains(&written), "{written}");
+    fs.set_capacity(None);
+    assert_eq!(work(&mut worker).persisted, Some(PersistId(2)));
+    worker.close().expect("a healthy disk");
+    assert_eq!(found(&fs), (1, 120, (1, None)));
+}
+
+#[test]
 fn of_several_votes_only_the_newest_is_written() {
     let fs = fresh(1);
     let mut worker = worker(&fs);
