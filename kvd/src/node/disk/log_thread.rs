@@ -1,8 +1,8 @@
 //! The thread that owns the log, and the one that prepares its next segment.
 //!
 //! Every sync happens here, so a stalled disk delays neither heartbeats nor answers. The thread
-//! takes all waiting jobs, runs them, syncs once and reports: one hand-over in each direction for a
-//! whole batch.
+//! takes all waiting jobs, runs them, syncs and reports: one hand-over in each direction for a whole
+//! batch.
 
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
@@ -81,8 +81,9 @@ pub(crate) struct LogThread {
 impl LogThread {
     /// Starts both threads.
     ///
-    /// The channels are unbounded, but their content is not: the core's windows and the limit on
-    /// uncommitted bytes bound what a node accepts before it has synced.
+    /// The channels are unbounded, but their content is not. The leader's window bounds what a follower
+    /// accepts before it has synced. A leader commits without its own disk, until it hands over or
+    /// its memory is exhausted.
     pub(crate) fn start<F: Fs>(
         worker: LogWorker<F>,
         reports: UnboundedSender<FromLog>,
