@@ -15,7 +15,8 @@ use super::rig::{Rig, with_groups};
 /// Holds up the syncs of a node's log, until the result is dropped.
 fn stall_log(rig: &Rig, node: usize) -> Background {
     let pid = rig.cluster.nodes[node].pid().expect("it runs");
-    let mut threads = fs::read_dir(format!("/proc/{pid}/task")).unwrap().flatten();
+    let threads = fs::read_dir(format!("/proc/{pid}/task")).expect("it runs");
+    let mut threads = threads.flatten();
     let log =
         threads.find(|it| fs::read(it.path().join("comm")).is_ok_and(|it| it == b"kvd-log\n"));
     let mut strace = Command::new("strace");
