@@ -88,8 +88,8 @@ impl Budget {
         self.0 / 32
     }
 
-    /// For the copy of the entries that share a sync of the log. Beyond 8 MiB a sync adds little to
-    /// the time of its write.
+    /// For the copy of the entries that share a sync of the log. The log keeps that buffer, so it is
+    /// bounded in a large budget too.
     pub fn group_bytes(self) -> u64 {
         (self.0 / 32).min(8 << 20)
     }

@@ -18,6 +18,7 @@ mod expiry;
 mod flood;
 mod from_etcd;
 mod full_disk;
+mod hanging;
 mod install;
 mod intermediate;
 mod keys;

@@ -1,9 +1,9 @@
-//! Writes queued jobs to the log with a single sync, and reports what is durable.
+//! Writes queued jobs to the log with few syncs, and reports what is durable.
 //!
 //! ```text
 //!  jobs --> newest term and vote, durable first
 //!       --> each part in order: snapshot, repaired entries, truncation, new entries
-//!       --> one sync --> purge --> report
+//!       --> a sync for each group of entries --> purge --> report
 //! ```
 //!
 //! The log copies the entries of a sync into a buffer, and keeps that buffer. So a backlog beyond

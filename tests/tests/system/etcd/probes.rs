@@ -1,15 +1,15 @@
 //! Tests that all probes of all ports agree.
 
-use std::process::Command;
 use std::time::Instant;
 
 use kvd_etcd_proto::{HealthCheckRequest, HealthCheckResponse, Method, ServingStatus};
 use kvd_tests::{
-    Background, Cluster, EtcdAccess, etcdctl_command, eventually, http_request, open_runtime,
-    run_command,
+    Cluster, EtcdAccess, etcdctl_command, eventually, http_request, open_runtime, run_command,
 };
 use rustix::process::Signal;
 use test_tier::{need_programs, need_root, skip};
+
+use crate::hanging::hang_syncs;
 
 fn pass(cluster: &Cluster, node: usize, paths: &[&str]) -> Vec<bool> {
     let node = &cluster.nodes[node];
@@ -49,24 +49,6 @@ fn wait_for_all(cluster: &Cluster, node: usize, is_ready: bool) {
         pass(cluster, node, &["/livez", "/health?serializable=true"]),
         [true; 4]
     );
-}
-
-fn hang_syncs(cluster: &Cluster, node: usize) -> Background {
-    let mut strace = Command::new("strace");
-    strace.args([
-        "-f",
-        "-p",
-        &cluster.nodes[node].pid().expect("it runs").to_string(),
-    ]);
-    strace.args([
-        "-e",
-        "trace=fsync,fdatasync",
-        "-e",
-        "inject=fsync,fdatasync:delay_enter=120s",
-    ]);
-    let strace = Background::start(strace);
-    strace.wait_for_note("attached");
-    strace
 }
 
 #[test]
