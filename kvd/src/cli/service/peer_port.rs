@@ -44,17 +44,20 @@ fn reply(mut stream: std::net::TcpStream, text: &str) -> io::Result<usize> {
 
 /// The answer at an address, if there is any.
 pub(in crate::cli) async fn ask(address: &str) -> Option<String> {
+    let mut answer = Vec::new();
     let ask = async {
-        let (mut stream, mut answer) = (TcpStream::connect(address).await.ok()?, Vec::new());
+        let mut stream = TcpStream::connect(address).await.ok()?;
         stream
             .write_all(b"GET /version HTTP/1.0\r\n\r\n")
             .await
             .ok()?;
         // A server with TLS may reset the connection.
         let _ = stream.take(1024).read_to_end(&mut answer).await;
-        Some(String::from_utf8_lossy(&answer).into_owned())
+        Some(())
     };
-    tokio::time::timeout(PATIENCE, ask).await.ok()?
+    let has_ended = matches!(tokio::time::timeout(PATIENCE, ask).await, Ok(Some(())));
+    // A real etcd may close the connection only seconds after its answer.
+    (has_ended || !answer.is_empty()).then(|| String::from_utf8_lossy(&answer).into_owned())
 }
 
 /// Why a peer does not answer over UDP; `None` if it does not over TCP either.
@@ -70,4 +73,25 @@ pub(super) async fn cause(address: &str) -> Option<&'static str> {
             "another program answers there over TCP; if it is a real etcd, move all members at once, with a snapshot"
         }
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn answer_counts_although_its_connection_stays_open() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let answering = async {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            stream
+                .write_all(br#"{"etcdserver":"3.7.4"}"#)
+                .await
+                .unwrap();
+            stream
+        };
+        let (_open, cause) = tokio::join!(answering, cause(&address));
+        assert!(cause.is_some_and(|it| it.starts_with("a real etcd")));
+    }
 }
