@@ -140,6 +140,7 @@ impl Holder {
         while self.account.room(Kind::Answer) == 0 {
             self.account.freed.notified().await;
         }
+        self.account.has_served_queue.store(true, Relaxed);
         self.charge(Kind::Answer, bytes)
     }
 

@@ -22,7 +22,7 @@ mod upload;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
@@ -67,6 +67,8 @@ pub struct Account {
     /// Those who wait for room to answer. The lock is fair.
     queue: tokio::sync::Mutex<()>,
     freed: Notify,
+    /// The queue has taken room since [`Account::room_beside_queue`] was last called.
+    has_served_queue: AtomicBool,
 }
 
 /// A number of bytes.
@@ -115,6 +117,18 @@ impl Account {
     /// The bytes that are left for one kind.
     pub fn room(&self, kind: Kind) -> usize {
         self.limit_of(kind).saturating_sub(self.held(kind))
+    }
+
+    /// The room for answers that wait outside the [queue](Holder::reserve), and ask from time to time.
+    ///
+    /// The queue takes freed room at once, so they might never see any. Each time that it has, they
+    /// get a little too, which is enough for one answer of any size.
+    pub fn room_beside_queue(&self) -> usize {
+        let room = self.room(Kind::Answer);
+        match self.has_served_queue.swap(false, Relaxed) {
+            true => room.max(ALLOWANCE_BYTES),
+            false => room,
+        }
     }
 
     /// Connections and watchers leave a reserve to requests, and all of them one to answers. In

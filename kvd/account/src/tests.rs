@@ -31,6 +31,20 @@ fn large_answer_waits_for_room_and_a_small_one_does_not() {
 }
 
 #[test]
+fn answers_beside_the_queue_get_one_turn_when_it_takes_all_room() {
+    let account = account();
+    let holder = account.connect(Listener::Http);
+    let unread = holder.charge(Kind::Answer, LIMIT);
+    let mut queued = pin!(holder.reserve(LIMIT));
+    assert!(queued.as_mut().now_or_never().is_none());
+    assert_eq!(account.room_beside_queue(), 0);
+    drop(unread);
+    let _taken = queued.now_or_never().unwrap();
+    assert!(account.room_beside_queue() > 0);
+    assert_eq!(account.room_beside_queue(), 0);
+}
+
+#[test]
 fn watchers_leave_room_for_requests_and_those_for_answers() {
     let account = account();
     let holder = account.connect(Listener::Http);

@@ -324,13 +324,13 @@ impl Driver {
         }
         if !self.halted {
             let replica = &mut self.replica;
-            // The first one may use up the room for large answers, so they take turns.
-            if replica.now.0.is_multiple_of(2) || !self.watches.needs_room() {
-                self.reads.answer_confirmed(replica);
+            let (reads_wait, watches_wait) = (self.reads.needs_room(), self.watches.needs_room());
+            if replica.readers.puts_watches_first(reads_wait, watches_wait) {
                 self.watches.answer_changed(replica);
+                self.reads.answer_confirmed(replica);
             } else {
-                self.watches.answer_changed(replica);
                 self.reads.answer_confirmed(replica);
+                self.watches.answer_changed(replica);
             }
             memory::shed_history(replica);
             self.history.free(replica);

@@ -188,7 +188,7 @@ impl Memory {
     pub(super) fn grant_room(&self, driver: &mut Driver) {
         let room = self
             .account
-            .room(Kind::Answer)
+            .room_beside_queue()
             .min((self.found.budget.0 / 64) as usize);
         driver.step(Note::AnswerRoom(room).into());
         self.account.set_turnover(driver.turnover());

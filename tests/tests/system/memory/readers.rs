@@ -170,3 +170,32 @@ fn unread_answers_in_the_kernel_stay_within_the_budget() {
         }
     });
 }
+
+/// The connections leave the least room for answers. Lists wait for it in the queue of the account,
+/// and watchers in the driver, as the read does.
+#[test]
+fn large_read_gets_its_turn_among_lists_and_watchers() {
+    with_groups(|| {
+        let rig = Rig::single(128);
+        let crowds = Crowds::prepare(&rig);
+        let mut lot = Lot::new("k/kept/", MIB);
+        lot.must_reach(&rig, 28 * MIB);
+        let lists = Crowd {
+            burst: 15,
+            ..Crowd::new(256, Pace::Slow, Api::Grpc, Job::List)
+        };
+        let watchers = Crowd::new(1_024, Pace::Fast, Api::Http, Job::Watch);
+        let writers = Crowd {
+            has_large_values: true,
+            ..Crowd::new(8, Pace::Fast, Api::Grpc, Job::Overwrite)
+        };
+        for crowd in [lists, watchers, writers] {
+            crowds.send(&rig, crowd);
+        }
+        for _ in 0..4 {
+            rig.endure(A_WHILE);
+            let found = rig.wait(rig.client.get(lot.key(0))).expect("an answer");
+            assert_eq!(found.map(|it| it.value.len()), Some(MIB));
+        }
+    });
+}

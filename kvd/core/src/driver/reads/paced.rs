@@ -32,6 +32,8 @@ pub(crate) struct Readers {
     pub(crate) slow: BTreeSet<ClientId>,
     /// The memory for further answers in this turn.
     pub(crate) room: usize,
+    /// Who got the last room for which both reads and watches waited.
+    watches_went_first: bool,
 }
 
 impl Readers {
@@ -41,6 +43,16 @@ impl Readers {
         let may_send = self.room > 0 || bytes <= SMALL_ANSWER_BYTES;
         self.room = self.room.saturating_sub(bytes);
         may_send
+    }
+
+    /// Decides the order of this turn. The first may use up the room, so reads and watches take
+    /// turns at it. The tick cannot decide that: room appears in the rhythm of the measurements.
+    pub(crate) fn puts_watches_first(&mut self, reads_wait: bool, watches_wait: bool) -> bool {
+        if !reads_wait || !watches_wait || self.room == 0 {
+            return watches_wait;
+        }
+        self.watches_went_first = !self.watches_went_first;
+        self.watches_went_first
     }
 
     fn portion_bytes(&self) -> usize {
@@ -57,6 +69,7 @@ impl Default for Readers {
         Readers {
             slow: BTreeSet::new(),
             room: usize::MAX,
+            watches_went_first: false,
         }
     }
 }

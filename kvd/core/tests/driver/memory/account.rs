@@ -6,7 +6,7 @@ use kvd_core::driver::Input;
 use raft_core::{NodeId, Term};
 
 use super::*;
-use crate::history::cluster_of;
+use crate::history::{cluster_of, watch};
 
 #[test]
 fn large_answer_waits_for_room_and_a_small_one_passes_it() {
@@ -23,6 +23,24 @@ fn large_answer_waits_for_room_and_a_small_one_passes_it() {
     world.run(2);
     assert_eq!(world.found(first).0.len(), 1);
     assert!(world.is_unanswered(second));
+}
+
+#[test]
+fn reads_and_watches_take_turns_whenever_room_appears() {
+    for ticks_between in 1..=2 {
+        let mut world = cluster();
+        set(&mut world, "large", &"v".repeat(100_000));
+        world.handle(1, Note::AnswerRoom(0).into());
+        let reads = [(); 3].map(|()| world.read(1, "large", Consistency::Local));
+        let watches = [(); 3].map(|()| watch(&mut world, 1, KeyRange::All, 1));
+        for _ in 0..4 {
+            world.run(ticks_between);
+            world.handle(1, Note::AnswerRoom(1).into());
+            world.turn(1);
+        }
+        let left = [reads, watches].map(|it| it.map(|id| world.is_unanswered(id)));
+        assert_eq!(left, [[false, false, true]; 2], "every {ticks_between}");
+    }
 }
 
 #[test]
