@@ -154,6 +154,12 @@ impl Budget {
         self.beyond_the_state(75)
     }
 
+    /// The memory in use from which writers wait even if nothing else can be freed. Crowds can leave
+    /// gaps up to the critical mark, so this lies above it.
+    pub(crate) fn fragmented_bytes_max(self) -> u64 {
+        self.beyond_the_state(85)
+    }
+
     fn beyond_the_state(self, percent: u64) -> u64 {
         let state = self.share().0;
         state + (self.0 - state) / 100 * percent

@@ -32,7 +32,7 @@ pub enum Pressure {
     Tight,
     /// Writers wait.
     Exhausted,
-    /// As full as that, but only writers can fill the gaps between live objects, so they go on.
+    /// At least as full as that, but only writers can fill the gaps between live objects, so they go on.
     Fragmented,
     /// Everything that helps is done at once.
     Critical,
@@ -92,9 +92,11 @@ pub enum Action {
 #[derive(Debug, Default)]
 pub struct Policy {
     pressure: Pressure,
+    /// The pressure that the last measurement alone would mean.
+    by_size: Pressure,
     /// The tick since which writers wait.
     holding_since: Option<u64>,
-    /// The last tick at which waiting could still help, or was not needed.
+    /// The last tick at which waiting could still help.
     hopeful_at: u64,
     /// The memory that no count explained, at its lowest since the last pass.
     unexplained_bytes: u64,
@@ -196,12 +198,18 @@ impl Policy {
             _ => Pressure::Normal,
         };
         let may_free = now.client_bytes > budget.0 / 16 || now.has_views;
-        if may_free || by_size != Pressure::Exhausted {
+        let has_moved = std::mem::replace(&mut self.by_size, by_size) != by_size;
+        if may_free || has_moved || now.used_bytes > budget.fragmented_bytes_max() {
             self.hopeful_at = now.ticks;
         }
-        let is_fragmented = self.pressure == Pressure::Fragmented
-            || self.hopeful_at + FRAGMENTED_TICKS <= now.ticks;
-        if by_size == Pressure::Exhausted && is_fragmented {
+        let is_settled = self.hopeful_at + FRAGMENTED_TICKS <= now.ticks;
+        let is_fragmented = match by_size {
+            Pressure::Exhausted => is_settled || self.pressure == Pressure::Fragmented,
+            // Little is left, so writers wait again as soon as that may help.
+            Pressure::Critical => is_settled,
+            _ => false,
+        };
+        if is_fragmented {
             Pressure::Fragmented
         } else {
             by_size

@@ -2,17 +2,10 @@ use super::*;
 
 const BUDGET: Budget = Budget(256 << 20);
 
-#[test]
-fn writers_wait_only_while_that_can_help_or_the_memory_is_critical() {
+/// Each row has the memory in use, whether a view exists, the tick, and the pressure that follows.
+fn assert_pressures(rows: &[(u64, bool, u64, Pressure)]) {
     let mut policy = Policy::default();
-    let [high, critical] = [BUDGET.exhausted_bytes() + 1, BUDGET.critical_bytes() + 1];
-    for (used_bytes, has_views, ticks, expected) in [
-        (high, true, FRAGMENTED_TICKS, Pressure::Exhausted),
-        (high, false, 2 * FRAGMENTED_TICKS - 1, Pressure::Exhausted),
-        (high, false, 2 * FRAGMENTED_TICKS, Pressure::Fragmented),
-        (critical, false, 3 * FRAGMENTED_TICKS, Pressure::Critical),
-        (high, false, 3 * FRAGMENTED_TICKS + 1, Pressure::Exhausted),
-    ] {
+    for &(used_bytes, has_views, ticks, expected) in rows {
         policy.step(
             BUDGET,
             &Measurement {
@@ -25,6 +18,32 @@ fn writers_wait_only_while_that_can_help_or_the_memory_is_critical() {
         assert_eq!(policy.pressure, expected, "at {ticks}");
         assert_eq!(policy.holds_writers(), expected != Pressure::Fragmented);
     }
+}
+
+#[test]
+fn writers_wait_only_while_that_can_help() {
+    let [high, critical] = [BUDGET.exhausted_bytes() + 1, BUDGET.critical_bytes() + 1];
+    assert_pressures(&[
+        (high, true, FRAGMENTED_TICKS, Pressure::Exhausted),
+        (high, false, 2 * FRAGMENTED_TICKS - 1, Pressure::Exhausted),
+        (high, false, 2 * FRAGMENTED_TICKS, Pressure::Fragmented),
+        (critical, false, 3 * FRAGMENTED_TICKS, Pressure::Critical),
+        (high, false, 3 * FRAGMENTED_TICKS + 1, Pressure::Exhausted),
+    ]);
+}
+
+#[test]
+fn gaps_beyond_the_critical_mark_do_not_hold_writers_for_ever() {
+    let (gaps, most) = (BUDGET.critical_bytes() + 1, BUDGET.fragmented_bytes_max());
+    assert_pressures(&[
+        (gaps, false, 0, Pressure::Critical),
+        (gaps, false, FRAGMENTED_TICKS - 1, Pressure::Critical),
+        (gaps, false, FRAGMENTED_TICKS, Pressure::Fragmented),
+        (gaps, true, FRAGMENTED_TICKS + 1, Pressure::Critical),
+        (most, false, 3 * FRAGMENTED_TICKS, Pressure::Fragmented),
+        (most + 1, false, 4 * FRAGMENTED_TICKS, Pressure::Critical),
+        (most + 1, false, 9 * FRAGMENTED_TICKS, Pressure::Critical),
+    ]);
 }
 
 #[test]
