@@ -141,11 +141,12 @@ impl Drop for SharedCharge {
         let mut values = self.holder.account.shared_values.lock();
         if let Some(readers @ 2..) = values.get_mut(&key) {
             *readers -= 1;
-            self.holder.sums.subtract(Kind::Answer, self.bytes);
+            // The account keeps the value for the other readers.
+            self.holder.account.sums.add(Kind::Answer, self.bytes);
         } else {
             values.remove(&key);
-            self.holder.subtract(Kind::Answer, self.bytes);
         }
+        self.holder.subtract(Kind::Answer, self.bytes);
     }
 }
 

@@ -213,6 +213,9 @@ impl Holder {
 
     pub(crate) fn add(&self, kind: Kind, bytes: usize) {
         self.account.sums.add(kind, bytes);
+        if kind == Kind::Answer && self.parent.is_none() {
+            self.account.unstreamed_bytes.fetch_add(bytes, Relaxed);
+        }
         if self.sums.add(kind, bytes) == 0 && kind == Kind::Answer {
             self.note_progress();
         }
@@ -221,6 +224,9 @@ impl Holder {
     pub(crate) fn subtract(&self, kind: Kind, bytes: usize) {
         self.sums.subtract(kind, bytes);
         self.account.sums.subtract(kind, bytes);
+        if kind == Kind::Answer && self.parent.is_none() {
+            self.account.unstreamed_bytes.fetch_sub(bytes, Relaxed);
+        }
         // After small amounts, the next tick wakes those who wait.
         if bytes >= ALLOWANCE_BYTES / 2 {
             self.account.freed.notify_one();

@@ -53,6 +53,8 @@ pub struct Account {
     /// The readers of each value of the store, by its address and length.
     shared_values: Mutex<BTreeMap<(usize, usize), usize>>,
     building_bytes: AtomicUsize,
+    /// The answers of all holders that are not streams.
+    unstreamed_bytes: AtomicUsize,
     uploads: Uploads,
     /// The time of the node, which stands still while the node is paused.
     now_ms: AtomicU64,
@@ -121,10 +123,14 @@ impl Account {
 
     /// The room for answers that wait outside the [queue](Holder::reserve), and ask from time to time.
     ///
-    /// The queue takes freed room at once, so they might never see any. Each time that it has, they
-    /// get a little too, which is enough for one answer of any size.
+    /// Streams can keep all room for long: a shared value stays until its last reader has ended. So
+    /// the other holders can count on half a reserve.
+    ///
+    /// The queue also takes freed room at once. Each time that it has, these answers get a little
+    /// too, which is enough for one of any size.
     pub fn room_beside_queue(&self) -> usize {
-        let room = self.room(Kind::Answer);
+        let assured = (self.reserve() / 2).saturating_sub(self.unstreamed_bytes.load(Relaxed));
+        let room = self.room(Kind::Answer).max(assured);
         match self.has_served_queue.swap(false, Relaxed) {
             true => room.max(ALLOWANCE_BYTES),
             false => room,

@@ -45,6 +45,18 @@ fn answers_beside_the_queue_get_one_turn_when_it_takes_all_room() {
 }
 
 #[test]
+fn streams_cannot_keep_all_room_from_other_answers() {
+    let account = account();
+    let stream = account.connect(Listener::Etcd).stream();
+    let _kept = stream.charge_shared(vec![0; LIMIT].into());
+    assert_eq!(account.room_beside_queue(), LIMIT / 8);
+    let native = account.own().charge(Kind::Answer, LIMIT / 8);
+    assert_eq!(account.room_beside_queue(), 0);
+    drop(native);
+    assert_eq!(account.room_beside_queue(), LIMIT / 8);
+}
+
+#[test]
 fn watchers_leave_room_for_requests_and_those_for_answers() {
     let account = account();
     let holder = account.connect(Listener::Http);

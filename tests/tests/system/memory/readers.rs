@@ -194,8 +194,7 @@ fn large_read_gets_its_turn_among_lists_and_watchers() {
         }
         for _ in 0..4 {
             rig.endure(A_WHILE);
-            let found = rig.wait(rig.client.get(lot.key(0))).expect("an answer");
-            assert_eq!(found.map(|it| it.value.len()), Some(MIB));
+            lot.assert_kept(&rig);
         }
     });
 }
