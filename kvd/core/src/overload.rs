@@ -20,6 +20,9 @@ const FRAGMENTED_TICKS: u64 = 2_000 / TICK_MS;
 /// A shortage that lasts this long has outlasted all measures: ended clients may come back.
 const IN_VAIN_TICKS: u64 = HOLDER_TICKS + FRAGMENTED_TICKS;
 
+/// Above the critical mark, writers get this much of each further [`IN_VAIN_TICKS`].
+const TURN_TICKS: u64 = 1_000 / TICK_MS;
+
 /// The least time between two passes over a fragmented state.
 const REPACK_TICKS: u64 = 1_000 / TICK_MS;
 
@@ -37,7 +40,7 @@ pub enum Pressure {
     Exhausted,
     /// At least as full as that, but only writers can fill the gaps between live objects, so they go on.
     Fragmented,
-    /// Everything that helps is done at once.
+    /// Everything that helps is done at once. If it does not help, writers get turns.
     Critical,
 }
 
@@ -99,6 +102,8 @@ pub struct Policy {
     by_size: Pressure,
     /// The tick since which the pressure is at least [`Pressure::Exhausted`].
     exhausted_since: Option<u64>,
+    /// Writers go on for the moment, whatever the pressure.
+    is_turn_of_writers: bool,
     /// The last tick at which waiting could still help.
     hopeful_at: u64,
     /// The memory that no count explained, at its lowest since the last pass.
@@ -186,6 +191,7 @@ impl Policy {
     /// Whether writers must wait.
     pub fn holds_writers(&self) -> bool {
         matches!(self.pressure, Pressure::Exhausted | Pressure::Critical)
+            && !self.is_turn_of_writers
     }
 
     /// Takes a measurement, and returns the actions in their order.
@@ -241,8 +247,11 @@ impl Policy {
             self.hopeful_at = now.ticks;
         }
         let is_settled = self.hopeful_at + FRAGMENTED_TICKS <= now.ticks;
-        let has_lasted = |since| since + IN_VAIN_TICKS <= now.ticks;
-        let is_in_vain = self.exhausted_since.is_some_and(has_lasted) && !now.is_saving;
+        let shortage_ticks = self.exhausted_since.map_or(0, |since| now.ticks - since);
+        let is_in_vain = shortage_ticks >= IN_VAIN_TICKS && !now.is_saving;
+        self.is_turn_of_writers = is_in_vain
+            && shortage_ticks % IN_VAIN_TICKS < TURN_TICKS
+            && now.used_bytes <= budget.fragmented_bytes_max();
         let is_fragmented = match by_size {
             Pressure::Exhausted => {
                 is_settled || is_in_vain || self.pressure == Pressure::Fragmented

@@ -27,7 +27,7 @@ fn writers_wait_only_while_that_can_help() {
         (high, true, FRAGMENTED_TICKS, Pressure::Exhausted),
         (high, false, 2 * FRAGMENTED_TICKS - 1, Pressure::Exhausted),
         (high, false, 2 * FRAGMENTED_TICKS, Pressure::Fragmented),
-        (critical, false, 3 * FRAGMENTED_TICKS, Pressure::Critical),
+        (critical, false, 4 * FRAGMENTED_TICKS, Pressure::Critical),
     ]);
 }
 
@@ -35,14 +35,45 @@ fn writers_wait_only_while_that_can_help() {
 #[test]
 fn crowd_that_stays_does_not_hold_writers_for_ever() {
     let [high, critical] = [BUDGET.exhausted_bytes() + 1, BUDGET.critical_bytes() + 1];
+    let after_turn = IN_VAIN_TICKS + TURN_TICKS;
     assert_pressures(&[
         (high, true, 0, Pressure::Exhausted),
         (critical, true, 1, Pressure::Critical),
         (high, true, IN_VAIN_TICKS - 1, Pressure::Exhausted),
         (high, true, IN_VAIN_TICKS, Pressure::Fragmented),
-        (critical, true, IN_VAIN_TICKS + 1, Pressure::Critical),
-        (high, true, IN_VAIN_TICKS + 2, Pressure::Fragmented),
+        (critical, true, after_turn, Pressure::Critical),
+        (high, true, after_turn + 1, Pressure::Fragmented),
     ]);
+}
+
+/// The ticks of a lasting shortage at which writers go on. The largest clients end at every tick.
+fn turns_of_writers(used_bytes: u64, is_saving: bool) -> Vec<u64> {
+    let mut policy = Policy::default();
+    let is_turn = |ticks: &u64| {
+        let now = Measurement {
+            ticks: *ticks,
+            used_bytes,
+            client_bytes: BUDGET.0 / 8,
+            is_saving,
+            ..Measurement::default()
+        };
+        let actions = policy.step(BUDGET, &now);
+        let ends_largest = |action| matches!(action, Action::EndLargest(1..));
+        assert!(actions.into_iter().any(ends_largest), "at {ticks}");
+        !policy.holds_writers()
+    };
+    (0..3 * IN_VAIN_TICKS).filter(is_turn).collect()
+}
+
+#[test]
+fn crowd_above_the_critical_mark_leaves_turns_to_writers() {
+    let (critical, most) = (BUDGET.critical_bytes() + 1, BUDGET.fragmented_bytes_max());
+    let turn = |start| start..start + TURN_TICKS;
+    let turns = Vec::from_iter(turn(IN_VAIN_TICKS).chain(turn(2 * IN_VAIN_TICKS)));
+    assert_eq!(turns_of_writers(critical, false), turns);
+    assert_eq!(turns_of_writers(most, false), turns);
+    assert!(turns_of_writers(most + 1, false).is_empty());
+    assert!(turns_of_writers(critical, true).is_empty());
 }
 
 #[test]
