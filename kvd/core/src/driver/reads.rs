@@ -271,7 +271,7 @@ impl Reads {
             Wanted::Leases { after, limit } => leases::list(who, *after, *limit, replica),
         };
         let bytes = answer_bytes(&response);
-        self.due.spend(bytes);
+        self.due.spend(bytes + read.wanted.search_bytes());
         if !replica.readers.take_room(bytes) {
             return self.due.push_large(client, read);
         }

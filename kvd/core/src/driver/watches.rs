@@ -34,6 +34,10 @@ use super::time::{Tick, Uptime};
 /// The work of comparing a changed key with a range, as bytes of an answer.
 const VISIT_BYTES: usize = 8;
 
+/// The same for a step of the proof that dropped revisions had nothing for a watcher. It looks up a
+/// past record.
+const PROOF_STEP_BYTES: usize = 256;
+
 /// With more changed keys than this, all requests are checked instead of looking up each key.
 const LOOKUPS_MAX: usize = 65_536;
 
@@ -164,11 +168,13 @@ impl Watches {
 
     /// Reads the history for a request. It is answered, or waits for the revisions after `seen`.
     fn look(&mut self, mut request: Waiting, replica: &mut Replica) {
+        let mut proof_steps = 0;
         let found = request
             .authorize(replica)
-            .and_then(|()| changes(&request, replica));
+            .and_then(|()| changes(&request, replica, &mut proof_steps));
         let visits = found.as_ref().map_or(0, |(_, visits)| *visits);
         self.due.spend((visits + 1) * VISIT_BYTES);
+        self.due.spend(proof_steps * PROOF_STEP_BYTES);
         let response = match found {
             Ok((changes, _)) if is_news(&changes) => request.response(changes, replica),
             Err(refusal) => Response::Refused(refusal),
@@ -409,7 +415,11 @@ fn is_news(changes: &Changes) -> bool {
     !changes.changes.is_empty() || changes.next.revision <= changes.revision
 }
 
-fn changes(request: &Waiting, replica: &Replica) -> Result<(Changes, usize), Refusal> {
+fn changes(
+    request: &Waiting,
+    replica: &Replica,
+    proof_steps: &mut usize,
+) -> Result<(Changes, usize), Refusal> {
     if let Some(refusal) = history::without_history(replica) {
         return Err(refusal);
     }
@@ -417,7 +427,7 @@ fn changes(request: &Waiting, replica: &Replica) -> Result<(Changes, usize), Ref
     let bytes = (replica.readers.room / 16).max(SMALL_ANSWER_BYTES / 4);
     replica
         .store
-        .changes_within(&request.query, bytes, request.has_begun)
+        .changes_with_proof(&request.query, bytes, request.has_begun, proof_steps)
         .map_err(|kept| Refusal::NoSuchRevision {
             asked: request.query.from.revision,
             oldest: kept.oldest,

@@ -1,11 +1,13 @@
 //! Large reads, long lists, many watchers, and results that clients never release.
 
 use kvd_api::command::{Command, KeyRange, Op, OpResult, RangeQuery, Txn};
+use kvd_api::history::{HistoryChange, Position, WatchQuery};
 use kvd_api::limits::SessionLimits;
 use kvd_api::protocol::{Consistency, Refusal, Request, Response};
 use kvd_api::transaction::{Step, Transaction};
 use kvd_core::peers::wire::peer::HISTORY_PROTOCOL;
 
+use crate::freeing::run_as_admin;
 use crate::full_disk::health;
 use crate::history::{cluster, set, watch};
 use crate::world::{ET, World, Write, put};
@@ -244,9 +246,61 @@ fn many_large_reads_are_answered_over_many_turns() {
             query: RangeQuery::new(queue()),
             timeout_ms: 1_000,
         };
-        let reads: Vec<u64> = (0..300).map(|_| world.ask(1, read.clone())).collect();
-        world.settle();
-        let most = most_answers_in_a_turn(&mut world, &reads);
+        let most = most_answers_to_copies(&mut world, &read);
         assert!(most <= 50, "{most} answers in one turn");
     }
+}
+
+/// These answers are short, but finding them can take milliseconds each.
+#[test]
+fn many_searches_that_find_little_are_answered_over_many_turns() {
+    let mut world = cluster();
+    set(&mut world, "a", "before the queue");
+    let from = world.node(1).driver.store().revision();
+    fill_queue(&mut world, 15);
+    let past_page = Request::ReadAt {
+        revision: from,
+        consistency: Consistency::Local,
+        query: RangeQuery::new(queue()),
+        timeout_ms: 1_000,
+    };
+    let leases = Request::Leases {
+        after: 0,
+        limit: 0,
+        timeout_ms: 1_000,
+    };
+    for request in [past_page, leases] {
+        let most = most_answers_to_copies(&mut world, &request);
+        assert!(most <= 50, "{most} answers in one turn to {request:?}");
+    }
+}
+
+#[test]
+fn many_proofs_for_watchers_from_before_a_cut_take_many_turns() {
+    for (changed_key, is_refused) in [("other", false), ("q/last", true)] {
+        let mut world = cluster();
+        fill_queue(&mut world, 15);
+        let from = world.node(1).driver.store().revision() + 1;
+        set(&mut world, changed_key, "in a dropped revision");
+        set(&mut world, "q/0", "in a kept revision");
+        let cut = HistoryChange::Cut { revision: from + 1 };
+        let request = run_as_admin(&mut world, Command::History(cut));
+        world.written(request);
+        let first = watch(&mut world, 1, queue(), from);
+        let answer = world.answer(first).unwrap();
+        assert_eq!(matches!(answer, Response::Refused(_)), is_refused);
+
+        let request = Request::Watch {
+            query: WatchQuery::new(queue(), Position::at(from)),
+            timeout_ms: 1_000,
+        };
+        let most = most_answers_to_copies(&mut world, &request);
+        assert!(most <= 50, "{most} answers in one turn, {changed_key}");
+    }
+}
+
+fn most_answers_to_copies(world: &mut World, request: &Request) -> usize {
+    let requests: Vec<u64> = (0..300).map(|_| world.ask(1, request.clone())).collect();
+    world.settle();
+    most_answers_in_a_turn(world, &requests)
 }

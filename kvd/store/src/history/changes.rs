@@ -55,6 +55,18 @@ impl Store {
         bytes: usize,
         has_begun: bool,
     ) -> Result<(Changes, usize), NotKept> {
+        self.changes_with_proof(query, bytes, has_begun, &mut 0)
+    }
+
+    /// As [`Store::changes_within`]. Counts the steps of [`Store::visit_cut`] too, even if that proof fails.
+    #[doc(hidden)]
+    pub fn changes_with_proof(
+        &self,
+        query: &WatchQuery,
+        bytes: usize,
+        has_begun: bool,
+        proof_steps: &mut usize,
+    ) -> Result<(Changes, usize), NotKept> {
         let mut limits = self.limits;
         limits.answer_bytes = limits.answer_bytes.min(bytes);
         limits.answer_items = limits
@@ -64,8 +76,8 @@ impl Store {
             true => self.oldest_held_change(),
             false => self.oldest_change(),
         };
-        let (mut from, mut visits) = (query.from, 0);
-        if from.revision < oldest && self.is_quiet(&query.range, from.revision, &mut visits) {
+        let mut from = query.from;
+        if from.revision < oldest && self.is_quiet(&query.range, from.revision, proof_steps) {
             from = Position::at(self.oldest_change());
         }
         let history = self.history_from(from.revision, oldest)?;
@@ -90,14 +102,14 @@ impl Store {
                 .max(query.from),
             revision: self.revision,
         };
-        Ok((changes, visits + found.visits))
+        Ok((changes, found.visits))
     }
 
-    /// Whether [`Store::visit_cut`] finds nothing within the steps of one answer. Adds them to `visits`.
-    fn is_quiet(&self, range: &KeyRange, from: u64, visits: &mut usize) -> bool {
+    /// Whether [`Store::visit_cut`] finds nothing within the steps of one answer. Counts them in `steps`.
+    fn is_quiet(&self, range: &KeyRange, from: u64, steps: &mut usize) -> bool {
         self.visit_cut(&range.into(), from).all(|step| {
-            *visits += 1;
-            step == Ok(None) && *visits <= VISITS_MAX
+            *steps += 1;
+            step == Ok(None) && *steps <= VISITS_MAX
         })
     }
 

@@ -6,6 +6,9 @@ use kvd_api::command::{Custom, KeyRange, RangeQuery};
 use kvd_api::limits::{self, CommandLimits};
 use kvd_api::protocol::{Consistency, Refusal, Request};
 
+/// The work of a search that may pass thousands of keys or leases, as bytes of an answer.
+const SEARCH_BYTES: usize = 512 << 10;
+
 /// The subject of a read.
 #[derive(Debug)]
 pub(crate) enum Wanted {
@@ -139,6 +142,15 @@ impl Wanted {
             | Wanted::OwnRights
             | Wanted::HistoryLimits
             | Wanted::Leases { .. } => None,
+        }
+    }
+
+    /// The work that the size of the answer does not show.
+    pub(super) fn search_bytes(&self) -> usize {
+        match self {
+            Wanted::Past(_, query) if !matches!(query.range, KeyRange::Key(_)) => SEARCH_BYTES,
+            Wanted::Leases { .. } => SEARCH_BYTES,
+            _ => 0,
         }
     }
 
