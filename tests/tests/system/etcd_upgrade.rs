@@ -1,7 +1,5 @@
 //! Tests the etcd API in a cluster that still has members of a release.
 
-use std::net::TcpStream;
-
 use kvd_etcd_proto::client::tonic::{Code, Status};
 use kvd_etcd_proto::{Method, PutRequest, PutResponse, RangeRequest, RangeResponse};
 use kvd_tests::{Cluster, EtcdAccess, etcd_client, eventually, open_runtime};
@@ -20,7 +18,10 @@ fn etcd_api_writes_only_when_all_members_can_read_its_commands() {
         cluster.nodes[0].stop();
         cluster.nodes[0].configure(&[("etcd", "listen", address.to_string().into())]);
         cluster.nodes[0].start();
-        eventually("the listener", || TcpStream::connect(address).is_ok());
+        // Before a node has met another member, it cannot know that they are older.
+        eventually("n1 to know the leader", || {
+            cluster.view(0).is_some_and(|view| view.leader.is_some())
+        });
         let put = || {
             let request = PutRequest {
                 key: "a".into(),
