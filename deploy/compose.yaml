@@ -2,7 +2,7 @@
 name: kvd
 
 x-container: &container
-  image: kvd:0.1.4
+  image: kvd:0.2.0
   pull_policy: never
   read_only: true
   cap_drop: [ALL]

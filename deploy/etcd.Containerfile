@@ -1,11 +1,11 @@
 # The image that takes the place of etcd's. Build the one of deploy/Containerfile first.
 #
-# docker build -f deploy/etcd.Containerfile -t kvd:3.7.0-kvd.0.1.4 .
+# docker build -f deploy/etcd.Containerfile -t kvd:3.7.0-kvd.0.2.0 .
 #
 # For tools that were built outside, run `deploy/etcd-files target/etcd-image`,
 # and add `--build-arg PROGRAMS=prebuilt`.
 ARG PROGRAMS=compiled
-ARG KVD=kvd:0.1.4
+ARG KVD=kvd:0.2.0
 
 FROM docker.io/library/golang:1.26-bookworm AS compiled
 WORKDIR /src

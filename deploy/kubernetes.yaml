@@ -49,7 +49,7 @@ data:
       containers:
         - name: kvd
           command: [kvd, recover, apply, /data, --require-all, --confirm, "kvd"]
-          image: "kvd:0.1.4"
+          image: "kvd:0.2.0"
           securityContext: {"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true}
           resources: {"limits":{"memory":"1Gi"},"requests":{"cpu":"100m","memory":"1Gi"}}
           envFrom:
@@ -134,7 +134,7 @@ spec:
         - {"labelSelector":{"matchLabels":{"app.kubernetes.io/instance":"kvd","app.kubernetes.io/name":"kvd"}},"maxSkew":1,"topologyKey":"topology.kubernetes.io/zone","whenUnsatisfiable":"ScheduleAnyway"}
       containers:
         - name: kvd
-          image: "kvd:0.1.4"
+          image: "kvd:0.2.0"
           securityContext: {"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true}
           resources: {"limits":{"memory":"1Gi"},"requests":{"cpu":"100m","memory":"1Gi"}}
           envFrom:

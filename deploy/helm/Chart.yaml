@@ -1,5 +1,5 @@
 apiVersion: v2
 name: kvd
 description: A replicated, strongly consistent key-value store
-version: 0.1.4
-appVersion: 0.1.4
+version: 0.2.0
+appVersion: 0.2.0

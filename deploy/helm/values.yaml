@@ -1,4 +1,4 @@
-# Built from deploy/Containerfile. A string, such as kvd:0.1.4, works too.
+# Built from deploy/Containerfile. A string, such as kvd:0.2.0, works too.
 image:
   repository: kvd
   # By default the version of the chart.

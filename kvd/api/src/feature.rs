@@ -103,13 +103,21 @@ features! {
     /// Members keep the names and URLs that etcd's flags gave them.
     ROSTER = (8, 7, 7, 7);
 
-    // All rows of the next release share these versions. The first new request raises the last one.
+    // Release da28e6c2.
     /// The entry that marks in the log where all members know command version 9.
     VERSION_9 = (9, 8, 8, 7);
     /// Quiet watchers outlast the revisions that the cluster drops by itself.
     CUTS = (9, 8, 8, 7);
     /// The data gets 32 MiB more of a budget.
     LARGE_SHARE = (9, 8, 8, 7);
+
+    // All rows of the next release share these versions.
+    /// The entry that marks in the log where all members know command version 10.
+    VERSION_10 = (10, 9, 9, 8);
+    /// Reads that tell the lease of each key.
+    KEY_LEASES = (10, 9, 9, 8);
+    /// Members tell the settings that a new member needs, and whether they make backups.
+    SHARED_SETTINGS = (10, 9, 9, 8);
 }
 
 impl Feature {
@@ -165,6 +173,7 @@ mod tests {
             ((6, 5, 5, 5), 10),
             ((7, 6, 6, 6), 5),
             ((8, 7, 7, 7), 6),
+            ((9, 8, 8, 7), 3),
         ];
         let mut runs = TABLE.chunk_by(Feature::eq).map(|it| (it[0], it.len()));
         for (versions, rows) in released {
