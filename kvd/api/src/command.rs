@@ -334,6 +334,12 @@ pub enum Command {
     BeginVersion8,
     /// The same for version 9. It begins version 8 too, unless that has begun.
     BeginVersion9,
+    /// The same for version 10.
+    BeginVersion10 {
+        /// See [`RightsTable::holds_users`](crate::rights::RightsTable::holds_users). It is false
+        /// under etcd's flags.
+        holds_users: bool,
+    },
 }
 
 /// The hash of the state after one log entry.

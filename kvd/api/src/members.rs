@@ -13,6 +13,8 @@
 //! removed member cannot be used again, because its disk may hold votes and acknowledgements that
 //! the cluster does not count on any more.
 
+use std::net::SocketAddr;
+
 use serde::{Deserialize, Serialize};
 
 use super::bounded::vec_at_most;
@@ -27,6 +29,15 @@ pub const MEMBER_EDITS_CEILING: usize = 256;
 /// Longest name and longest address, in bytes. Other rules for names are checked when a request
 /// arrives.
 pub const TEXT_BYTES_MAX: usize = 255;
+
+/// Whether only its own machine can reach a member at this address. Names are not looked up, so
+/// `localhost` is the only one that counts.
+pub fn is_on_loopback(address: &str) -> bool {
+    address.parse::<SocketAddr>().map_or_else(
+        |_| address.starts_with("localhost:"),
+        |address| address.ip().is_loopback(),
+    )
+}
 
 /// The state of a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

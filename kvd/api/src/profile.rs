@@ -21,6 +21,8 @@ pub struct Profile {
     pub serves_only_when_ready: bool,
     /// Whether even the status needs a user while auth is on.
     pub status_needs_user: bool,
+    /// Whether users are held to their roles while auth is off too.
+    pub holds_users: bool,
     /// Whether a user who may write no key can hold a lease.
     pub readers_hold_leases: bool,
     /// Whether the removal of a user revokes its certificates.
@@ -92,6 +94,7 @@ impl Profile {
         needs_readable_revocations: false,
         serves_only_when_ready: false,
         status_needs_user: false,
+        holds_users: true,
         readers_hold_leases: false,
         revokes_removed_users: true,
         takes_empty_permissions: true,
@@ -116,6 +119,7 @@ impl Profile {
         needs_readable_revocations: true,
         serves_only_when_ready: true,
         status_needs_user: true,
+        holds_users: false,
         readers_hold_leases: true,
         revokes_removed_users: false,
         takes_empty_permissions: false,

@@ -1,7 +1,7 @@
 //! The replicated table of users, roles and denied clients.
 //!
 //! A user is a [`Role::Client`] principal, named by a certificate or a
-//! token. While the table [is enabled](RightsTable::is_enabled), it may use only the keys of its
+//! token. While the table [counts roles](RightsTable::counts_roles), it may use only the keys of its
 //! roles. Denied clients are refused in either case. [`RightsChange`] changes the table.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -67,7 +67,7 @@ pub const CHANGES_MAX: usize = 512;
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct RightsTable {
-    /// Access control is on.
+    /// Access control is on: callers that are no users get no keys.
     pub is_enabled: bool,
     /// The number of changes of users and roles.
     pub revision: u64,
@@ -87,9 +87,19 @@ pub struct RightsTable {
     /// `None` until all members know it. It is encoded apart from the table.
     #[serde(skip)]
     pub guard: Option<Guard>,
+    /// Users are held to their roles while access control is off too. That begins with
+    /// [`Command::BeginVersion10`](crate::command::Command::BeginVersion10), and is encoded apart
+    /// from the table.
+    #[serde(skip)]
+    pub holds_users: bool,
 }
 
 impl RightsTable {
+    /// Whether users get only the keys of their roles.
+    pub fn counts_roles(&self) -> bool {
+        self.is_enabled || self.holds_users
+    }
+
     /// Whether the role [`ROOT`] makes an administrator of a user with a certificate.
     pub fn counts_root(&self) -> bool {
         self.is_enabled || self.guard.is_some()
@@ -260,7 +270,7 @@ pub struct Stamp {
 pub struct OwnRights {
     /// The principal, without its credential.
     pub principal: Principal,
-    /// Access control is on. Otherwise the client may read and write all keys.
+    /// Access control is on.
     pub is_enabled: bool,
     /// As [`RightsTable::revision`].
     pub revision: u64,
@@ -268,9 +278,17 @@ pub struct OwnRights {
     pub is_admin: bool,
     /// Its roles with their permissions; `None` if it is no user of the table.
     pub roles: Option<BTreeMap<String, Vec<Permission>>>,
+    /// As [`RightsTable::holds_users`].
+    #[serde(skip)]
+    pub holds_users: bool,
 }
 
 impl OwnRights {
+    /// Whether only roles give it keys, unless it is an administrator.
+    pub fn needs_roles(&self) -> bool {
+        self.is_enabled || self.holds_users && self.roles.is_some()
+    }
+
     /// The rights of a principal in a table. `user` is its entry there.
     pub fn new(
         principal: Principal,
@@ -291,6 +309,7 @@ impl OwnRights {
             revision: table.revision,
             is_admin,
             roles: user.map(|user| user.roles.iter().map(role).collect()),
+            holds_users: table.holds_users,
         }
     }
 }

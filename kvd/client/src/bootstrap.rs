@@ -293,8 +293,8 @@ impl NewCluster {
         Ok(NewCluster {
             authority: Authority::create(cluster, name, AUTHORITY_DAYS)?,
             name: name.to_owned(),
+            extras: Extras::default().for_founders(&nodes),
             nodes,
-            extras: Extras::default(),
             days,
         })
     }
@@ -314,6 +314,7 @@ impl NewCluster {
     /// As for [`Extras::check`].
     pub fn with_extras(self, extras: Extras) -> Result<NewCluster, BootstrapError> {
         extras.check(&self.nodes, &[])?;
+        let extras = extras.for_founders(&self.nodes);
         Ok(NewCluster { extras, ..self })
     }
 

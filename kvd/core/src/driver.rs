@@ -313,6 +313,7 @@ impl Driver {
             if self.writes.has_waiting()
                 || !self.replica.store.leases().is_empty()
                 || self.clock.is_guard_due(&self.replica)
+                || self.replica.must_hold_users()
             {
                 self.replica.begin_version();
                 self.clock.state_time(&mut self.replica);

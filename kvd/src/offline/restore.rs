@@ -84,7 +84,10 @@ impl FirstState {
     pub fn of(old: Store, now: SystemTime) -> FirstState {
         let since = now.duration_since(UNIX_EPOCH).unwrap_or_default();
         let now_us = u64::try_from(since.as_micros()).unwrap_or(u64::MAX);
-        FirstState(old.into_first_state(now_us))
+        let mut first = old.into_first_state(now_us);
+        // Otherwise the users would have all keys until the last founder has started.
+        first.begin_version_10(true);
+        FirstState(first)
     }
 
     /// The state.

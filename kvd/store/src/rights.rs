@@ -94,6 +94,13 @@ impl Rights {
         }
     }
 
+    /// Whether only roles give a principal its rights, unless it is an administrator.
+    pub fn needs_roles(&self, who: PrincipalRef<'_>) -> bool {
+        // While auth is off, nobody checks passwords, so `root` must not count for one.
+        self.table.is_enabled
+            || self.table.holds_users && self.allowed(who).is_some_and(|user| !user.is_root)
+    }
+
     /// What a principal may do.
     pub fn of(&self, who: PrincipalRef<'_>) -> OwnRights {
         let principal = who.without_credential().to_owned();

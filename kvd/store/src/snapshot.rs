@@ -11,6 +11,7 @@
 //!            version 6: as version 5, with Notes, Guard, Authors... and MarkedData... for LeasedData...
 //!            version 7: as version 6, with Version8 and Roster after Guard
 //!            version 8: as version 7, with Version9 and Deletions after Roster
+//!            version 9: as version 8, with Version10 after Deletions
 //! ```
 //!
 //! All numbers are little-endian, and contents are postcard. Blocks are numbered from 0, so a lost,
@@ -119,6 +120,8 @@ enum BlockKind {
     Version9 = 22,
     /// The floor and the runs of the summary of deletions.
     Deletions = 23,
+    /// The state that command version 10 adds.
+    Version10 = 24,
 }
 
 impl BlockKind {
@@ -147,6 +150,7 @@ impl BlockKind {
             BlockKind::Roster,
             BlockKind::Version9,
             BlockKind::Deletions,
+            BlockKind::Version10,
         ]
         .into_iter()
         .find(|&kind| kind as u32 == number)
@@ -173,9 +177,10 @@ impl BlockKind {
             BlockKind::Roster => 15,
             BlockKind::Version9 => 16,
             BlockKind::Deletions => 17,
-            BlockKind::Authors => 18,
-            BlockKind::Data | BlockKind::LeasedData | BlockKind::MarkedData => 19,
-            BlockKind::End => 20,
+            BlockKind::Version10 => 18,
+            BlockKind::Authors => 19,
+            BlockKind::Data | BlockKind::LeasedData | BlockKind::MarkedData => 20,
+            BlockKind::End => 21,
         }
     }
 
@@ -203,6 +208,7 @@ impl BlockKind {
             BlockKind::Roster => Feature::ROSTER.snapshot,
             BlockKind::Version9 => Feature::VERSION_9.snapshot,
             BlockKind::Deletions => Feature::CUTS.snapshot,
+            BlockKind::Version10 => Feature::VERSION_10.snapshot,
         }
     }
 }

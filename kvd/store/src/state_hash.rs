@@ -100,6 +100,9 @@ impl Store {
         if let Some(version) = self.version_9 {
             hasher.word(version.is_history_managed.into());
         }
+        if let Some(version) = &self.version_10 {
+            hasher.bytes(&codec::extend(Vec::new(), version));
+        }
         hasher.finish()
     }
 }

@@ -219,6 +219,14 @@ pub(crate) struct Version9 {
     pub(crate) is_history_managed: bool,
 }
 
+/// The state that command version 10 adds. Snapshots contain it: once it is released, never change
+/// this type, but add a new one.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Version10 {
+    /// The table of rights has a copy.
+    pub(crate) holds_users: bool,
+}
+
 /// The session and the result of an entry, as in [`Applied`].
 type Ran = Result<(u64, Outcome), ApplyRefusal>;
 
@@ -250,6 +258,8 @@ pub struct Store {
     pub(super) version_8_since: Option<u64>,
     /// `None` until the first [`Command::BeginVersion9`].
     pub(super) version_9: Option<Version9>,
+    /// `None` until the first [`Command::BeginVersion10`].
+    pub(super) version_10: Option<Version10>,
     /// The size of all keys and values. It follows from the data.
     pub(super) data_bytes: u64,
     /// The last state hash of a majority. It is not part of the state, and snapshots do not contain
@@ -287,6 +297,7 @@ impl Store {
             roster: None,
             version_8_since: None,
             version_9: None,
+            version_10: None,
             data_bytes: 0,
             agreed: None,
             machines: MachineStates::new(),
@@ -509,7 +520,7 @@ impl Store {
             Instruction::Op(op) => self.execution(Reads::Lenient).run_op(op),
             Instruction::Txn(txn) => self.execution(Reads::Lenient).run_txn(txn),
             Instruction::Transaction(mut transaction, reads) => {
-                self.hide_locks(who, &mut transaction.when);
+                self.void_fences(who, &mut transaction.when);
                 self.execution(reads).run_transaction(transaction)
             }
             Instruction::Custom(custom) => (self.run_machine(&custom)?, Undo::new()),
@@ -547,11 +558,29 @@ impl Store {
                 self.version_9.get_or_insert_default();
                 (self.without_results(), Undo::new())
             }
+            Instruction::BeginVersion10 { holds_users } => {
+                self.begin_version_10(holds_users);
+                (self.without_results(), Undo::new())
+            }
         };
         let is_new = result.revision > self.revision;
         self.revision = result.revision;
         self.follow(undo, is_new);
         Ok(result)
+    }
+
+    /// Applies [`Command::BeginVersion10`]. Only the first one counts.
+    #[doc(hidden)]
+    pub fn begin_version_10(&mut self, holds_users: bool) {
+        if self.has_begun_version_10() {
+            return;
+        }
+        self.version_8_since.get_or_insert(self.applied);
+        self.version_9.get_or_insert_default();
+        self.version_10 = Some(Version10 { holds_users });
+        if holds_users {
+            self.hold_users();
+        }
     }
 
     fn run_machine(&mut self, custom: &Custom) -> Result<CommandResult, ApplyRefusal> {
@@ -735,6 +764,7 @@ impl Store {
     #[doc(hidden)]
     pub fn feature(&self) -> Feature {
         let parts = [
+            (Feature::VERSION_10, self.has_begun_version_10()),
             (Feature::VERSION_9, self.has_begun_version_9()),
             (Feature::VERSION_8, self.has_begun_version_8()),
             (Feature::ROSTER, self.roster.is_some()),
@@ -763,7 +793,13 @@ impl Store {
         self.data.deletions
     }
 
-    /// Whether a [`Command::BeginVersion9`] was applied.
+    /// Whether a [`Command::BeginVersion10`] was applied.
+    #[doc(hidden)]
+    pub fn has_begun_version_10(&self) -> bool {
+        self.version_10.is_some()
+    }
+
+    /// Whether version 9 or a later one has begun.
     #[doc(hidden)]
     pub fn has_begun_version_9(&self) -> bool {
         self.version_9.is_some()
@@ -784,6 +820,7 @@ impl Store {
             // The marks only divide a log. Without them, 0.1.2 can read the backup.
             version_8_since: None,
             version_9: None,
+            version_10: None,
             // A restored cluster has other members.
             roster: None,
             ..self.clone()

@@ -54,8 +54,15 @@ async fn enable(editor: &Editor<'_>, dry_run: bool) -> Result<Answer, Fault> {
 }
 
 async fn disable(editor: &Editor<'_>, dry_run: bool) -> Result<Answer, Fault> {
-    const EFFECT: &str = "Every client with a certificate that is not revoked will read and write all keys, and so will \
-        callers on loopback, unless plain HTTP is closed. Clients with TLS and only a password are shut out.";
+    let clients = if editor.table.holds_users {
+        "Users keep their roles. Every other client"
+    } else {
+        "Every client"
+    };
+    let effect = format!(
+        "{clients} with a certificate that is not revoked will read and write all keys, and so will \
+         callers on loopback, unless plain HTTP is closed. Clients with TLS and only a password are shut out."
+    );
     let facts = AuthSwitched {
         ok: true,
         dry_run,
@@ -64,11 +71,11 @@ async fn disable(editor: &Editor<'_>, dry_run: bool) -> Result<Answer, Fault> {
         without_access: Vec::new(),
     };
     if dry_run && facts.changed {
-        let text = format!("auth would be disabled\n{EFFECT}");
+        let text = format!("auth would be disabled\n{effect}");
         return Ok(Answer::done(Sentence { text, facts }));
     }
     if facts.changed {
-        editor.printer.note(EFFECT);
+        editor.printer.note(effect);
         editor.confirm("disabling auth", "Disable auth").await?;
     }
     switch(editor, RightsChange::Disable, facts).await
@@ -127,9 +134,12 @@ fn status(table: &RightsTable) -> Answer {
         roles: table.roles.len(),
         http_closed: table.closes_http() == Some(true),
     };
-    let effect = match facts.enabled {
-        true => "each client may use only the keys of its roles",
-        false => "every client may read and write all keys",
+    let effect = if table.is_enabled {
+        "each client may use only the keys of its roles"
+    } else if table.holds_users {
+        "each user may use only the keys of its roles, and every other client all keys"
+    } else {
+        "every client may read and write all keys"
     };
     let state = state(facts.enabled);
     let (users, roles) = (counted(facts.users, "user"), counted(facts.roles, "role"));

@@ -1,8 +1,7 @@
 //! `kvctl auth http`: decides what plain HTTP serves without a login.
 
-use std::net::SocketAddr;
-
 use kvd_api::control::Callers;
+use kvd_api::members::is_on_loopback;
 use kvd_api::protocol::Consistency;
 use kvd_api::rights::RightsChange;
 use kvd_client::client::{Client, ClusterStatus};
@@ -66,13 +65,11 @@ pub(in crate::command) async fn find_open_door(
     client: &Client,
     status: &ClusterStatus,
 ) -> Option<String> {
-    let is_local = |address: &str| {
-        address.starts_with("localhost:")
-            || address
-                .parse::<SocketAddr>()
-                .is_ok_and(|it| it.ip().is_loopback())
-    };
-    if status.nodes.iter().all(|node| is_local(&node.address)) {
+    if status
+        .nodes
+        .iter()
+        .all(|node| is_on_loopback(&node.address))
+    {
         return None;
     }
     open_door(&nodes_where(client, status, |it| it.open_http.is_some()).await)

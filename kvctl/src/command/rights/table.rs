@@ -17,7 +17,8 @@ use crate::fault::Fault;
 use crate::output::{Printer, Sentence};
 
 pub(in crate::command) const AUTH_IS_OFF: &str = "note: auth is disabled, so every client may use \
-    all keys; users and roles count only after kvctl auth enable";
+    all keys; under etcd's flags, and beside a member older than 0.2.0, users and roles count only \
+    after kvctl auth enable";
 
 /// The table as it was when the command began, and the way to change it.
 pub(super) struct Editor<'a> {
@@ -152,7 +153,7 @@ impl Editor<'_> {
 
     /// Says so if a right that was given or taken has no effect yet.
     pub(super) fn note_if_off(&self) {
-        if !self.table.is_enabled {
+        if !self.table.counts_roles() {
             self.printer.note(AUTH_IS_OFF);
         }
     }

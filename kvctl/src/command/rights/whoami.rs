@@ -23,7 +23,7 @@ impl Access {
         let mut roles = rights.roles.iter().flatten();
         match () {
             () if rights.is_admin => Access::Everything,
-            () if !rights.is_enabled => Access::AllKeys,
+            () if !rights.needs_roles() => Access::AllKeys,
             () if roles.any(|(_, permissions)| !permissions.is_empty()) => Access::Roles,
             () => Access::Status,
         }

@@ -78,6 +78,9 @@ pub enum Instruction {
     },
     BeginVersion8,
     BeginVersion9,
+    BeginVersion10 {
+        holds_users: bool,
+    },
 }
 
 /// What a read does if it does not fit into the answer.
@@ -180,6 +183,8 @@ impl Command {
                 .cluster_only("only the cluster may begin a version"),
             Command::BeginVersion9 => keyless(Feature::VERSION_9, BeginVersion)
                 .cluster_only("only the cluster may begin a version"),
+            Command::BeginVersion10 { .. } => keyless(Feature::VERSION_10, BeginVersion)
+                .cluster_only("only the cluster may begin a version"),
         }
     }
 
@@ -212,6 +217,7 @@ impl Command {
             Command::EndSessions { keep } => Instruction::EndSessions { keep },
             Command::BeginVersion8 => Instruction::BeginVersion8,
             Command::BeginVersion9 => Instruction::BeginVersion9,
+            Command::BeginVersion10 { holds_users } => Instruction::BeginVersion10 { holds_users },
         }
     }
 }

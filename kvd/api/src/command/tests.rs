@@ -305,15 +305,15 @@ proptest! {
 /// A released member would skip such a variant as malformed, and its state would diverge.
 #[test]
 fn new_variant_is_never_encoded_in_a_released_version() {
-    const RELEASED_VERSION: u8 = 8;
-    // Each enum that may grow, the bytes before its variant, and its variants in `b200f09f`.
+    const RELEASED_VERSION: u8 = 9;
+    // Each enum that may grow, the bytes before its variant, and its variants in `da28e6c2`.
     let enums: [(&str, &[u8], u8); 8] = [
-        ("Command", &[], 19),
+        ("Command", &[], 20),
         ("MemberEdit", &[4, 0, 1], 4),
         ("Condition", &[7, 1], 3),
         ("Step", &[7, 0, 1], 2),
         ("LeaseChange", &[8], 4),
-        ("HistoryChange", &[9], 3),
+        ("HistoryChange", &[9], 4),
         ("EtcdChange", &[12], 8),
         ("RightsChange", &[13, 1], 31),
     ];

@@ -5,6 +5,7 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::str::FromStr;
 
+use kvd_api::members::is_on_loopback;
 use kvd_api::names::{bracketed, check_name};
 use kvd_api::protocol::MemberAddress;
 use kvd_api::rights::Denials;
@@ -61,6 +62,19 @@ impl Extras {
             closes_http: true,
             ..self
         }
+    }
+
+    /// Whether the cluster is founded with plain HTTP closed.
+    #[must_use]
+    pub fn closes_http(&self) -> bool {
+        self.closes_http
+    }
+
+    /// Closes plain HTTP if a founder is beyond loopback. Its machine is a server, whose other users
+    /// must not get the keys.
+    pub(super) fn for_founders(mut self, nodes: &[NewNode]) -> Extras {
+        self.closes_http |= !nodes.iter().all(|node| is_on_loopback(&node.address));
+        self
     }
 
     /// Whether a node serves the etcd API beyond loopback.

@@ -141,6 +141,9 @@ pub enum Note {
     RightsSeenAt(u64),
     /// The cluster was founded with plain HTTP closed. As its leader, this node writes that into the log.
     FoundedWithHttpClosed,
+    /// Whether a member's address is beyond loopback. If nobody has decided about plain HTTP, this
+    /// node then closes it as the leader, once all members know version 10.
+    BeyondLoopback(bool),
     /// The client has many answers that it has not read. Its reads and watches wait meanwhile.
     ClientSlow(ClientId),
     /// A slow client has read its answers.

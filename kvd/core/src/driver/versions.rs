@@ -18,6 +18,8 @@ pub(super) struct Versions {
     begun: Option<(Term, Feature)>,
     /// The protocol that a member is known to have before its first link.
     pub(super) least: u16,
+    /// Users count only while auth is on, as under etcd's flags.
+    pub(super) users_need_auth: bool,
 }
 
 impl Versions {
@@ -43,11 +45,24 @@ impl Replica {
         self.store.feature().peer >= feature.peer || self.members_without(feature).next().is_none()
     }
 
+    /// Whether the next version would take rights from a user, and so must not wait for a write.
+    pub(super) fn must_hold_users(&self) -> bool {
+        !self.store.has_begun_version_10()
+            && !self.versions.users_need_auth
+            && !self.store.rights().table().users.is_empty()
+            && self.cluster_knows(Feature::VERSION_10)
+    }
+
     /// Proposes the entry that begins the newest version that all members know, if this node leads
     /// and the log lacks it. To be called before writes are proposed: they are applied by the rules
     /// of that version, and an idle cluster writes nothing.
     pub(super) fn begin_version(&mut self) {
-        let command = if self.store.has_begun_version_9() {
+        let command = if self.store.has_begun_version_10() {
+            return;
+        } else if self.cluster_knows(Feature::VERSION_10) {
+            let holds_users = !self.versions.users_need_auth;
+            Command::BeginVersion10 { holds_users }
+        } else if self.store.has_begun_version_9() {
             return;
         } else if self.cluster_knows(Feature::VERSION_9) {
             Command::BeginVersion9

@@ -25,11 +25,12 @@ impl Call {
         self.authorize(view, Access::of(Need::Read(span.into())))
     }
 
-    /// Lets every client pass while auth is off.
+    /// Lets every client pass that is not held to roles.
     pub(crate) fn require_admin_with_auth(&self, view: &View) -> Result<(), Status> {
-        let operation = match view.store.rights().table().is_enabled {
-            true => Operation::Operate,
-            false => Operation::Status,
+        let operation = if view.store.rights().needs_roles(self.who()) {
+            Operation::Operate
+        } else {
+            Operation::Status
         };
         self.authorize(view, Access::new(operation, None))
     }

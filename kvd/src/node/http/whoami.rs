@@ -48,7 +48,7 @@ fn rights_json(rights: &OwnRights, is_closed: bool) -> Value {
     let permissions: Vec<Value> = permissions.collect();
     let access = match () {
         () if rights.is_admin => "everything",
-        () if !rights.is_enabled && !is_closed => "all-keys",
+        () if !rights.needs_roles() && !is_closed => "all-keys",
         () if permissions.is_empty() => "status",
         () => "roles",
     };

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvd_api::auth::Credential;
+use kvd_api::members::is_on_loopback;
 use kvd_api::names::{check_client_or_serial, is_reserved_name};
 use kvd_api::rights::Denials;
 use kvd_api::wording::counted;
@@ -31,6 +32,8 @@ pub(crate) struct Revocations {
     /// It was read at the start, and the store has not caught up with it.
     is_from_file: bool,
     gate: Arc<Gate>,
+    /// The last change of the members whose addresses the driver was told about.
+    members_at: Option<u64>,
 }
 
 impl Revocations {
@@ -54,6 +57,7 @@ impl Revocations {
             in_use,
             is_from_file,
             gate,
+            members_at: None,
         };
         if !is_from_file {
             revocations.take_table(driver);
@@ -63,6 +67,7 @@ impl Revocations {
 
     /// Follows a change of the table. To be called before the answers of a turn leave.
     pub(crate) fn follow(&mut self, shared: &mut Shared) {
+        self.follow_members(&mut shared.driver);
         let (store, index) = (shared.driver.store(), self.in_use.borrow().index);
         // The store is behind during the replay of the log, and while it is rebuilt in quarantine.
         let is_behind = store.applied_index() < index;
@@ -79,6 +84,18 @@ impl Revocations {
         }
         self.is_from_file = false;
         self.take_table(&shared.driver);
+    }
+
+    /// Tells the driver whether the cluster is one in which plain HTTP is closed by default.
+    fn follow_members(&mut self, driver: &mut Driver) {
+        let changed_at = driver.store().members().changed_at();
+        if self.members_at.replace(changed_at) != Some(changed_at) {
+            let is_local = driver
+                .members()
+                .iter()
+                .all(|member| is_on_loopback(&member.address));
+            driver.step(Note::BeyondLoopback(!is_local).into());
+        }
     }
 
     fn take_table(&self, driver: &Driver) {

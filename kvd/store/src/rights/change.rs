@@ -63,6 +63,19 @@ impl Store {
         ));
     }
 
+    /// Holds the users to their roles from this entry on.
+    pub(crate) fn hold_users(&mut self) {
+        let mut table = self.rights.table.clone();
+        table.holds_users = true;
+        // Watches are checked again after a change. Without users, nobody's rights change.
+        let changed_at = if table.users.is_empty() {
+            self.rights.changed_at
+        } else {
+            self.applied
+        };
+        self.rights = Arc::new(Rights::new(table, changed_at));
+    }
+
     fn draft<'a>(&self, who: PrincipalRef<'a>) -> Draft<'a> {
         Draft {
             table: self.rights.table.clone(),

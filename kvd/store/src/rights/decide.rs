@@ -65,7 +65,7 @@ impl Store {
         if rights.denials.is_closed_to(who) && operation != Operation::Status {
             return Err(Lack::OpenHttp);
         }
-        if !rights.table.is_enabled || who.role != Role::Client && rights.is_admin(who) {
+        if !rights.needs_roles(who) || who.role != Role::Client && rights.is_admin(who) {
             return as_role(who.role).or_else(|lack| {
                 if rights.is_admin(who) {
                     as_role(Role::Admin)

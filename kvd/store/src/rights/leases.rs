@@ -1,6 +1,6 @@
 //! The rights to leases and locks, which follow from those to their keys.
 
-use std::borrow::Borrow as _;
+use std::borrow::Borrow;
 
 use kvd_api::access::{Access, Keys, Need};
 use kvd_api::auth::{Principal, PrincipalRef};
@@ -41,12 +41,7 @@ impl Store {
             let Some(key) = self.first_covered_key(&allowed.read, id, &start) else {
                 return false;
             };
-            if key
-                .rsplit(|byte| *byte == b'/')
-                .next()
-                .and_then(lease_named)
-                == Some(id)
-            {
+            if lease_at_end_of(key) == Some(id) {
                 return true;
             }
             start = [key, b"\0"].concat();
@@ -90,18 +85,32 @@ impl Store {
         false
     }
 
-    /// Lets the conditions on locks fail whose keys the principal may not read.
-    pub(crate) fn hide_locks(&self, who: PrincipalRef<'_>, conditions: &mut [Condition]) {
+    /// Lets the conditions on locks fail whose keys the principal may not read, or take no part in
+    /// their lock.
+    pub(crate) fn void_fences(&self, who: PrincipalRef<'_>, conditions: &mut [Condition]) {
         let may_read = |key| self.allows(who, Access::of(Need::Read(Keys::Key(key))));
+        // Earlier entries keep their results.
+        let takes_part = |key| !self.has_begun_version_10() || self.has_own_lease(key);
         for condition in conditions {
             if let Condition::Held { fence } = condition
                 && self
                     .leases
                     .key_created_at(*fence)
-                    .is_some_and(|key| !may_read(key))
+                    .is_some_and(|key| !(may_read(key) && takes_part(key)))
             {
                 *fence = NO_FENCE;
             }
         }
     }
+
+    /// Whether a key belongs to the lease that it is named after.
+    fn has_own_lease(&self, key: &[u8]) -> bool {
+        let first = lease_at_end_of(key).and_then(|id| self.leases.first_key_from(id, key));
+        first.is_some_and(|first| Borrow::<[u8]>::borrow(first) == key)
+    }
+}
+
+/// The lease that a key is named after, as the key of a lock is.
+fn lease_at_end_of(key: &[u8]) -> Option<u64> {
+    lease_named(key.rsplit(|byte| *byte == b'/').next()?)
 }

@@ -47,7 +47,7 @@ impl Rights {
                     ..who
                 };
                 let is_for_admins =
-                    self.table.is_enabled && kvd_api::auth::may(as_admin, operation);
+                    self.needs_roles(who) && kvd_api::auth::may(as_admin, operation);
                 let others = if is_for_admins {
                     "; only administrators may"
                 } else {

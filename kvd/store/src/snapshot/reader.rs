@@ -25,8 +25,8 @@ use crate::mark::Mark;
 use crate::record::{Numbers, Record};
 use crate::rights::Rights;
 use crate::session::Session;
-use crate::store::Store;
 use crate::store::memory::PAST_EXCESS_BYTES;
+use crate::store::{Store, Version10};
 
 /// Builds a store from the bytes of a snapshot.
 ///
@@ -184,6 +184,7 @@ impl Builder {
             BlockKind::Roster => self.take_roster(block),
             BlockKind::Version9 => self.take_version_9(block),
             BlockKind::Deletions => self.take_deletions(block),
+            BlockKind::Version10 => self.take_version_10(block),
             BlockKind::Authors => self.take_authors(block),
             BlockKind::MarkedData => self.take_marked_data(block),
             BlockKind::End => self.take_end(block),
@@ -482,6 +483,16 @@ impl Builder {
 
     fn take_version_9(&mut self, block: Block<'_>) -> Result<(), SnapshotError> {
         let earlier = self.store(block)?.version_9.replace(block.only()?);
+        earlier.map_or(Ok(()), |_| Err(block.malformed()))
+    }
+
+    fn take_version_10(&mut self, block: Block<'_>) -> Result<(), SnapshotError> {
+        let version: Version10 = block.only()?;
+        let store = self.store(block)?;
+        let mut table = store.rights.table().clone();
+        table.holds_users = version.holds_users;
+        store.rights = Arc::new(Rights::new(table, store.rights.changed_at()));
+        let earlier = store.version_10.replace(version);
         earlier.map_or(Ok(()), |_| Err(block.malformed()))
     }
 

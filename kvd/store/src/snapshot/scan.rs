@@ -121,6 +121,7 @@ impl Counts {
             | BlockKind::Roster
             | BlockKind::Version9
             | BlockKind::Deletions
+            | BlockKind::Version10
             | BlockKind::Authors => {}
             BlockKind::Machines => {
                 for element in block.elements() {

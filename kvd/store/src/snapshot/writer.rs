@@ -57,6 +57,7 @@ enum Next {
     Roster,
     Version9,
     Deletions,
+    Version10,
     /// Authors with a higher number.
     Authors(u64),
     /// Keys after this one.
@@ -370,8 +371,12 @@ impl Iterator for SnapshotWriter {
                     (BlockKind::Version9, single(self.store.version_9))
                 }
                 Next::Deletions => {
-                    self.next = Next::Authors(0);
+                    self.next = Next::Version10;
                     (BlockKind::Deletions, self.deletions())
+                }
+                Next::Version10 => {
+                    self.next = Next::Authors(0);
+                    (BlockKind::Version10, single(self.store.version_10.as_ref()))
                 }
                 Next::Authors(after) => {
                     let authors = self

@@ -92,6 +92,7 @@ impl Model {
             Command::KeepAlive
             | Command::BeginVersion8
             | Command::BeginVersion9
+            | Command::BeginVersion10 { .. }
             | Command::EndSessions { .. }
             | Command::Guard { .. }
             | Command::Members(_)

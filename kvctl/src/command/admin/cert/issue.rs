@@ -176,7 +176,7 @@ fn warn(issued: &Issued, table: Option<&RightsTable>, has_grant: bool, printer: 
         return;
     };
     // Plain output has no place for the rights.
-    if printer.is_plain() && (has_grant || table.is_enabled) {
+    if printer.is_plain() && (has_grant || rights.needs_roles()) {
         printer.note(whoami::in_words(rights).trim_end());
     }
     if table.denied.contains_key(name) {
@@ -185,7 +185,7 @@ fn warn(issued: &Issued, table: Option<&RightsTable>, has_grant: bool, printer: 
     if let Some(note) = user::admin_note(&Known::of(table), name).filter(|_| !issued.is_admin()) {
         printer.note(note);
     }
-    if has_grant && !table.is_enabled {
+    if has_grant && !table.counts_roles() {
         printer.note(AUTH_IS_OFF);
     }
 }

@@ -12,7 +12,8 @@ impl Driver {
             Note::Clock(us) => replica.read_clock(us),
             Note::TimeOfDay(unix_ms) => replica.time.of_day = Some(UnixTime(unix_ms)),
             Note::RightsSeenAt(index) => replica.rights_seen_at = index,
-            Note::FoundedWithHttpClosed => self.clock.closes_http = true,
+            Note::FoundedWithHttpClosed => self.clock.is_founded_closed = true,
+            Note::BeyondLoopback(is_beyond) => self.clock.is_beyond_loopback = is_beyond,
             Note::ClientSlow(client) => _ = replica.readers.slow.insert(client),
             Note::ClientCaughtUp(client) => _ = replica.readers.slow.remove(&client),
             Note::Outsiders(outsiders) => replica.outsiders = outsiders,
@@ -50,6 +51,7 @@ impl Driver {
             Note::StartedAsEtcd => self.handle_note(Note::Profile(&Profile::AS_ETCD)),
             Note::Profile(profile) => {
                 replica.versions.least = profile.least_peer_protocol.into();
+                replica.versions.users_need_auth = !profile.holds_users;
                 if profile.only_voter_campaigns && replica.node.configuration().voters.len() == 1 {
                     replica.node.campaign();
                 }

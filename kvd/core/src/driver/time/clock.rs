@@ -15,9 +15,12 @@ const DRIFT_MS_MAX: u64 = 250;
 pub(crate) struct Clock {
     /// The time of day minus log time, in the last entry of this leader.
     proposed_offset_ms: Option<i64>,
-    has_proposed_guard: bool,
+    /// Whether the last guard that it has proposed closes plain HTTP.
+    proposed_guard: Option<bool>,
     /// The cluster was founded with plain HTTP closed.
-    pub(crate) closes_http: bool,
+    pub(crate) is_founded_closed: bool,
+    /// A member's address is beyond loopback.
+    pub(crate) is_beyond_loopback: bool,
 }
 
 impl Clock {
@@ -30,9 +33,12 @@ impl Clock {
                 && replica.cluster_knows(Feature::GUARD)
     }
 
-    /// Whether the state lacks the founders' decision.
+    /// Whether plain HTTP is open only because the state has no decision. An upgrade leaves it open
+    /// until its end, so that an administrator can still decide.
     fn must_close_http(&self, replica: &Replica) -> bool {
-        self.closes_http && replica.store.rights().table().closes_http().is_none()
+        replica.store.rights().table().closes_http().is_none()
+            && (self.is_founded_closed
+                || self.is_beyond_loopback && replica.cluster_knows(Feature::VERSION_10))
     }
 
     /// States the time if this node leads and the last statement has drifted. To be called before
@@ -43,10 +49,11 @@ impl Clock {
         };
         let offset_ms = unix_ms.wrapping_sub(replica.log_time().0).cast_signed();
         let stated = self.proposed_offset_ms.or(replica.store.clock_offset_ms());
-        let lacks_guard =
-            replica.store.rights().table().guard.is_none() || self.must_close_http(replica);
-        let guards =
-            lacks_guard && !self.has_proposed_guard && replica.cluster_knows(Feature::GUARD);
+        let closes_http = self.must_close_http(replica);
+        let lacks_guard = replica.store.rights().table().guard.is_none() || closes_http;
+        let guards = lacks_guard
+            && self.proposed_guard != Some(closes_http)
+            && replica.cluster_knows(Feature::GUARD);
         if !guards && stated.is_some_and(|stated| stated.abs_diff(offset_ms) <= DRIFT_MS_MAX)
             || replica.lacks_state()
             || !replica.can_renew()
@@ -56,7 +63,7 @@ impl Clock {
         let command = match guards {
             true => Command::Guard {
                 unix_ms,
-                closes_http: self.closes_http,
+                closes_http,
             },
             false => Command::Clock { unix_ms },
         };
@@ -64,13 +71,13 @@ impl Clock {
         // changes then too. Beside an older member, changes have no time.
         if replica.propose_internal(&command).is_ok() {
             self.proposed_offset_ms = Some(offset_ms);
-            self.has_proposed_guard |= guards;
+            self.proposed_guard = guards.then_some(closes_http).or(self.proposed_guard);
         }
     }
 
     /// Role, term or leader has changed.
     pub(crate) fn leadership_changed(&mut self) {
         self.proposed_offset_ms = None;
-        self.has_proposed_guard = false;
+        self.proposed_guard = None;
     }
 }

@@ -1,8 +1,8 @@
 //! Founds a cluster, when all listed nodes are known to be empty.
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
+use kvd_api::members::is_on_loopback;
 use kvd_api::protocol::MemberAddress;
 
 use super::{Draft, Newcomer, Round, Step, Wait};
@@ -57,12 +57,9 @@ impl Newcomer {
 
     /// Whether it is the only member, at an address at which no other machine can look for it.
     fn is_alone_on_loopback(&self) -> bool {
-        let address = &self.own().address;
-        let is_loopback = match address.parse::<SocketAddr>() {
-            Ok(address) => address.ip().is_loopback(),
-            Err(_) => address.starts_with("localhost:"),
-        };
-        is_loopback && self.settings.listed.len() == 1 && !self.always_listens
+        is_on_loopback(&self.own().address)
+            && self.settings.listed.len() == 1
+            && !self.always_listens
     }
 
     /// The replies of the listed nodes, if they all answer, and nobody else does or might.

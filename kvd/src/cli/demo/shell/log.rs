@@ -142,6 +142,7 @@ fn command(payload: &[u8]) -> String {
         Ok(Command::EndSessions { .. }) => "end idle sessions".into(),
         Ok(Command::BeginVersion8) => "begin version 8 of commands".into(),
         Ok(Command::BeginVersion9) => "begin version 9 of commands".into(),
+        Ok(Command::BeginVersion10 { .. }) => "begin version 10 of commands".into(),
         Ok(other) => format!("{other:?}"),
         Err(error) => error.to_string(),
     }
