@@ -166,7 +166,7 @@ async fn dispatch(verb: Verb, global: &Global, memory: &Memory) -> Result<Answer
             admin::member::run(verb, global, &session()?).await
         }
         Verb::Member(MemberCommand::Token(args)) => {
-            admin::member::token::of_bundle(&args.file, args.ttl, global)
+            admin::member::token::of_bundle(&args.file, args.ttl, global, memory).await
         }
         Verb::Token(verb) => admin::member::token::run(verb, global, memory).await,
         Verb::Node(verb) => admin::node::run(verb, global, &session()?).await,

@@ -6,7 +6,7 @@
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};
 
-use crate::cli::{BackupVerb, CertVerb, Cli, Consistency, ContextVerb, MemberCommand, Verb};
+use crate::cli::{BackupVerb, CertVerb, Cli, Consistency, ContextVerb, Verb};
 
 /// The options that say how to reach a cluster.
 const CONNECTION: &[&str] = &["endpoints", "ca", "cert", "key", "context", "timeout"];
@@ -48,7 +48,6 @@ fn options_without_cluster(verb: &Verb) -> Option<&'static [&'static str]> {
         | Verb::Context(_)
         | Verb::Backup(BackupVerb::Inspect { .. })
         | Verb::Cert(CertVerb::Inspect { .. })
-        | Verb::Member(MemberCommand::Token(_))
         | Verb::Completions { .. }
         | Verb::Man { .. }
         | Verb::Schema

@@ -12,7 +12,8 @@ use super::{NewNodeArgs, parse_duration};
 pub(crate) struct BundleTokenArgs {
     /// The bundle.
     pub(crate) file: PathBuf,
-    /// Time after which `kvd join` refuses the token.
+    /// Time in which the node must reach the cluster; otherwise it is removed. For a bundle of
+    /// `kvctl init`, only `kvd join` checks it.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "1h")]
     pub(crate) ttl: Duration,
 }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use kvd::bundle::Bundle;
 use kvd::client::{Client, Consistency};
+use kvd_api::etcd::EtcdChange;
 use kvd_tests::{
     Cluster, NodeProcess, PATIENCE, Ran, client_options, eventually, free_port, open_runtime,
     run_command,
@@ -26,6 +27,16 @@ fn create(cluster: &Cluster, ttl: &str) -> (NodeProcess, String) {
         NodeProcess::new("n2".to_owned(), dir, address, http, program),
         token,
     )
+}
+
+/// Writes a key, and adds n2 with the bundle n2.kvd.
+fn add_with_bundle(cluster: &Cluster) -> NodeProcess {
+    cluster.kvctl_line("set color red").ok();
+    let [address, http] = [(); 2].map(|()| SocketAddr::from(([127, 0, 0, 1], free_port())));
+    let add = format!("member add n2={address} --http n2={http} --bundle n2.kvd");
+    cluster.kvctl_line(&add).ok();
+    let (dir, program) = (cluster.home().join("n2"), cluster.programs.kvd.clone());
+    NodeProcess::new("n2".to_owned(), dir, address, http, program)
 }
 
 fn join(cluster: &Cluster, token: &str) -> Ran {
@@ -217,4 +228,77 @@ fn name_in_a_deny_file_gets_no_token() {
         refused.stderr.contains("kvctl cert allow n2"),
         "{refused:?}"
     );
+}
+
+#[test]
+#[ignore = "slow"]
+fn cluster_refuses_the_token_of_a_bundle_after_its_end() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let mut node = add_with_bundle(&cluster);
+    let token = cluster.kvctl_line("member token n2.kvd --ttl 1ms").ok();
+    eventually("the removal", || {
+        cluster.kvctl_line("member list").ok().lines().count() == 1
+    });
+    let (bundle, mut terms) = Bundle::from_token(&token).unwrap();
+    terms.expires_s = None;
+    join(&cluster, &bundle.to_token(&terms).unwrap()).ok();
+    node.start();
+    assert_eq!(node.wait_exit(PATIENCE).code(), Some(67));
+    cluster.kvctl_line("member token n2.kvd").expect_code(1);
+}
+
+#[test]
+fn bundle_becomes_a_token_only_while_its_cluster_waits_for_the_node() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let mut node = add_with_bundle(&cluster);
+    let other = Cluster::builder().nodes(1).build();
+    add_with_bundle(&other);
+    let file = cluster.home().join("n2.kvd").display().to_string();
+    let refused = other.kvctl(&["member", "token", &file]).expect_code(1);
+    assert!(refused.stderr.contains("does not wait"), "{refused:?}");
+
+    let token = cluster.kvctl_line("member token n2.kvd").ok();
+    join(&cluster, &token).ok();
+    node.start();
+    eventually("n2 to vote", || {
+        let health = cluster.kvctl_line("health").text();
+        health.contains("2 of 2 voters")
+    });
+    cluster.kvctl_line("member token n2.kvd").expect_code(1);
+}
+
+#[test]
+fn learner_that_is_only_down_gets_no_token_that_would_remove_it() {
+    let mut cluster = Cluster::builder().nodes(1).build();
+    let mut node = add_with_bundle(&cluster);
+    let (bundle, _) = Bundle::read_file_with_terms(&cluster.home().join("n2.kvd")).unwrap();
+    open_runtime().block_on(async {
+        let client = Client::new(client_options(&cluster, PATIENCE));
+        let member = bundle.node_id;
+        let hold = EtcdChange::HoldLearner { member };
+        client.write(hold.into()).await.unwrap();
+    });
+    cluster.kvd(&["join", "n2.kvd", "--dir", "n2"]).ok();
+    node.start();
+    cluster.nodes.push(node);
+    eventually("n2 to have the data", || {
+        let get = ["get", "color", "--consistency", "local"];
+        cluster.kvctl_at(1, &get).code == 0
+    });
+    cluster.nodes[1].stop();
+    let refused = cluster.kvctl_line("member token n2.kvd --ttl 1ms");
+    assert!(refused.expect_code(7).stderr.contains("has run"));
+}
+
+#[test]
+fn bundle_becomes_no_token_if_the_cluster_cannot_keep_its_end() {
+    // A cluster without a write does not know the release of a learner that it has never met.
+    let cluster = Cluster::builder().nodes(1).build();
+    cluster.kvctl_line("member add n2=127.0.0.1:9").ok();
+    let refused = cluster.kvctl_line("member token n2.kvd").expect_code(7);
+    for step in ["member remove n2", "member add n2=127.0.0.1:9 --token"] {
+        assert!(refused.stderr.contains(step), "{refused:?}");
+        let said = cluster.kvctl_line(step).expect_code(0).stderr;
+        assert!(!said.contains("only kvd join"), "{said}");
+    }
 }

@@ -41,6 +41,7 @@ fn fields(cluster: &Cluster, line: &str) -> Vec<String> {
 #[test]
 fn both_spellings_print_the_same_fields() {
     let cluster = Cluster::builder().nodes(1).build();
+    cluster.kvctl_line("set a 0").ok();
     cluster.kvctl_line("backup save backup").ok();
     // Without --bundle, this writes n9.kvd.
     cluster.kvctl_line("member add n9=127.0.0.1:9").ok();

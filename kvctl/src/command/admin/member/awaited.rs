@@ -52,13 +52,13 @@ pub(super) fn name_learner(nodes: &[NewNode], table: &MemberList, fault: Fault) 
     }
 }
 
-fn is_learner(member: &MemberLine) -> bool {
+pub(super) fn is_learner(member: &MemberLine) -> bool {
     matches!(member.state, MemberState::Joining | MemberState::Learner)
 }
 
 /// Asks the members whether they know of a start of the learner. They store each start, and tell
 /// each other of it.
-async fn check_never_started(
+pub(super) async fn check_never_started(
     learner: &MemberLine,
     table: &MemberList,
     session: &Session,

@@ -27,8 +27,7 @@ pub(super) async fn set(
     ttl: Duration,
     printer: &Printer,
 ) -> Result<(), Fault> {
-    let ttl_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
-    match change(client, RightsChange::OpenJoinToken { member, ttl_ms }).await {
+    match change(client, opening(member, ttl)).await {
         // A leader of an older release cannot read the command.
         Err(ClientError::Refused(
             why @ (Refusal::OlderMembers { .. } | Refusal::BadRequest { .. }),
@@ -41,6 +40,32 @@ pub(super) async fn set(
         }
         changed => changed?,
     }
+}
+
+/// The same for a learner that was added with a bundle, and has never started.
+pub(super) async fn set_for_learner(
+    client: &Client,
+    member: &MemberAddress,
+    ttl: Duration,
+) -> Result<(), Fault> {
+    let MemberAddress { name, address, .. } = member;
+    match change(client, opening(member.clone(), ttl)).await {
+        // Before its first write, a cluster must hear the release of every member, also of this one.
+        Err(ClientError::Refused(why @ Refusal::OlderMembers { .. })) => Err(Fault::new(
+            ExitCode::Refused,
+            format!("the cluster cannot keep the expiry of this token ({why})"),
+        )
+        .with_known("nothing was changed")
+        .with_help(format!(
+            "kvctl member remove {name}, and then kvctl member add {name}={address} --token"
+        ))),
+        changed => changed?,
+    }
+}
+
+fn opening(member: MemberAddress, ttl: Duration) -> RightsChange {
+    let ttl_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
+    RightsChange::OpenJoinToken { member, ttl_ms }
 }
 
 /// A bundle has no end, also for a node that was given a token before.

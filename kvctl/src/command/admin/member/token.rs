@@ -45,7 +45,7 @@ pub(crate) async fn run(
     if let TokenVerb::Create(args) = &verb
         && let Some(file) = &args.bundle
     {
-        return of_bundle(file, args.ttl, global);
+        return of_bundle(file, args.ttl, global, memory).await;
     }
     let session = Session::new(global, memory)?;
     let client = session.client();
@@ -66,13 +66,64 @@ pub(crate) async fn run(
     answer
 }
 
-/// Prints an existing bundle as a token. It needs no cluster.
-pub(crate) fn of_bundle(file: &Path, ttl: Duration, global: &Global) -> Result<Answer, Fault> {
+/// Prints an existing bundle as a token, after the cluster has stored its end.
+pub(crate) async fn of_bundle(
+    file: &Path,
+    ttl: Duration,
+    global: &Global,
+    memory: &Memory,
+) -> Result<Answer, Fault> {
     let (bundle, terms) = read_bundle(file)?;
     let printer = Printer::new(global);
-    printer
-        .note("note: only kvd join checks the expiry of this token; the bundle in it stays valid");
+    if bundle.later {
+        let session = Session::new(global, memory)?;
+        let client = session.client();
+        let limited = limit(&bundle, ttl, &session, &client).await;
+        client.close().await;
+        limited?;
+    } else {
+        // Its cluster may not run yet, and never removes a voter by itself.
+        printer.note(format_args!(
+            "note: {} is a founding member, so only kvd join checks the expiry of this token; the \
+             bundle in it stays valid",
+            bundle.node
+        ));
+    }
     print(&bundle, terms, ttl, &printer)
+}
+
+/// Tells the cluster the time in which the node of a bundle must come.
+async fn limit(
+    bundle: &Bundle,
+    ttl: Duration,
+    session: &Session,
+    client: &Client,
+) -> Result<(), Fault> {
+    // The node that answers may not have applied the newest change of the members.
+    client.newest_revision().await?;
+    let table = client.member_list().await?;
+    let mut learners = table
+        .members
+        .iter()
+        .filter(|line| awaited::is_learner(line));
+    // Ids are random, so this also refuses the bundle of another cluster.
+    let Some(learner) = learners.find(|line| line.address.id == bundle.node_id) else {
+        let cluster = client.connect().await?.cluster_name;
+        let Bundle {
+            node, cluster_name, ..
+        } = bundle;
+        return Err(Fault::no(format!(
+            "cluster {cluster} does not wait for the node of this bundle"
+        ))
+        .with_known("nothing was changed")
+        .with_help(format!(
+            "the bundle is for {node} of cluster {cluster_name}; if {node} was removed, \
+                     kvctl member add {node}=ADDR --token adds it again"
+        )));
+    };
+    // The end of the token would remove a learner that has joined and is only down.
+    awaited::check_never_started(learner, &table, session).await?;
+    expiry::set_for_learner(client, &learner.address, ttl).await
 }
 
 fn read_bundle(file: &Path) -> Result<(Bundle, JoinTerms), Fault> {
