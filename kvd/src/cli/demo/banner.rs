@@ -64,7 +64,7 @@ pub(super) fn print_addresses(cluster: &Cluster) {
     say!(Command: "  etcdctl --endpoints={} get color", endpoints.join(","));
     let mut answering = cluster.nodes().iter().filter(|it| it.answering().is_some());
     if let Some(http) = answering.find_map(|node| node.http) {
-        say!(Command: "  curl -d value=blue http://{http}/set/color");
+        say!(Command: "  curl -X PUT -d blue http://{http}/set/color");
         say!(Command: "  curl http://{http}/get/color");
         say!(Command: "  curl http://{http}/status");
         print_page(http);

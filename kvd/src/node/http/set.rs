@@ -3,7 +3,7 @@
 mod expiring;
 
 use axum::Json;
-use axum::http::{HeaderMap, StatusCode, Uri, header};
+use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse as _, Response as HttpResponse};
 use bytes::Bytes;
 use kvd_api::command::{Command, CommandResult, Compare, Op, OpResult};
@@ -79,6 +79,7 @@ impl Put {
 
 pub(super) async fn set(
     mut writer: Writer,
+    method: Method,
     uri: Uri,
     headers: HeaderMap,
     WholeBody(body): WholeBody,
@@ -90,9 +91,8 @@ pub(super) async fn set(
     if key.is_empty() {
         return Err("the path lacks a key".to_owned().into());
     }
-    let Ok(value) = value_of(&headers, body).await else {
-        let hint =
-            "send the value itself, as curl --data-binary @FILE does, and not a multipart form\n";
+    let Ok(value) = value_of(&method, &headers, body).await else {
+        let hint = "send the value itself, as curl -X PUT --data-binary @FILE does, and not a multipart form\n";
         return Ok((StatusCode::UNSUPPORTED_MEDIA_TYPE, hint).into_response());
     };
     let put = Put {

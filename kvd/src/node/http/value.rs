@@ -1,10 +1,10 @@
 //! Finds the value in the body of a request.
 //!
-//! `curl -d` declares every body as a form. Only a form whose single field is `value` is treated as
-//! one; any other body is the value as it stands.
+//! `curl` declares every body as a form, even with `--data-binary`. Only a `POST` whose single field
+//! is `value` is treated as one; any other body is the value as it stands.
 
 use axum::body::Bytes;
-use axum::http::{HeaderMap, header};
+use axum::http::{HeaderMap, Method, header};
 use percent_encoding::percent_decode;
 
 const FORM: &str = "application/x-www-form-urlencoded";
@@ -19,7 +19,11 @@ const SLICE_BYTES: usize = 64 << 10;
 pub(super) struct IsMultipart;
 
 /// The value in a body.
-pub(super) async fn value_of(headers: &HeaderMap, body: Bytes) -> Result<Bytes, IsMultipart> {
+pub(super) async fn value_of(
+    method: &Method,
+    headers: &HeaderMap,
+    body: Bytes,
+) -> Result<Bytes, IsMultipart> {
     let kind = headers.get(header::CONTENT_TYPE);
     let kind = kind.map_or(&[][..], |kind| kind.as_bytes());
     let begins_with = |prefix: &str| {
@@ -29,7 +33,8 @@ pub(super) async fn value_of(headers: &HeaderMap, body: Bytes) -> Result<Bytes, 
     if begins_with(MULTIPART) {
         return Err(IsMultipart);
     }
-    let field = body.strip_prefix(FIELD).filter(|_| begins_with(FORM));
+    let is_form = method == Method::POST && begins_with(FORM);
+    let field = body.strip_prefix(FIELD).filter(|_| is_form);
     Ok(match field {
         Some(text) if !text.contains(&b'&') => decode(body.into()).await.into(),
         Some(_) | None => body,
@@ -72,7 +77,7 @@ mod tests {
             headers.insert(header::CONTENT_TYPE, kind.parse().expect("a header"));
         }
         let runtime = tokio::runtime::Builder::new_current_thread().build();
-        let finding = value_of(&headers, Bytes::from_static(body));
+        let finding = value_of(&Method::POST, &headers, Bytes::from_static(body));
         runtime.expect("a runtime").block_on(finding).map(Vec::from)
     }
 

@@ -195,3 +195,18 @@ fn founders_that_have_not_met_are_not_taken_for_an_older_release() {
     let refused = call("POST /lease?ttl=1h").expect(cluster.nodes[0].http, 503);
     assert!(refused.text().contains("must meet"), "{}", refused.text());
 }
+
+/// `curl --data-binary` sends this content type.
+#[test]
+fn put_stores_a_body_that_post_reads_as_a_form() {
+    let (_cluster, to) = one_node();
+    for path in ["/set/k", "/set/?key=k", "/set/k?ttl=1h"] {
+        for (method, stored) in [("PUT", "value=a+b%41"), ("POST", "a bA")] {
+            call(&format!("{method} {path}"))
+                .header("Content-Type", "application/x-www-form-urlencoded")
+                .body("value=a+b%41")
+                .expect(to, 200);
+            assert_eq!(value(to, "k"), stored, "{method} {path}");
+        }
+    }
+}

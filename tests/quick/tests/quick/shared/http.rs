@@ -84,7 +84,7 @@ fn a_long_form_gives_its_field() {
     let cluster = cluster();
     let form = [("Content-Type", "application/x-www-form-urlencoded")];
     let body = [&b"value="[..], &b"%FF".repeat(1 << 20)].concat();
-    let set = ask(&cluster, 0, "PUT", "/set/http-long", &form, &body);
+    let set = ask(&cluster, 0, "POST", "/set/http-long", &form, &body);
     assert_eq!(set.code, 200, "{}", set.text());
     assert_eq!(get(&cluster, 0, "/get/http-long").body, [255; 1 << 20]);
 }
