@@ -17,8 +17,8 @@ in two ways, the error names the option that decides. Input from a pipe is
 written as it arrives.
 
 --from-etcd copies the keys of one revision, with their leases, and raises the
-cluster's revision above etcd's. Users and roles are not copied. It needs an
-administrator's certificate."
+cluster's revision above etcd's, which drops all past revisions. Users and roles
+are not copied. It needs an administrator's certificate."
 )]
 #[command(mut_group("EtcdAccessArgs", |group| group.conflicts_with_all(OF_FILES)))]
 pub(crate) struct ImportArgs {
@@ -65,6 +65,12 @@ pub(crate) struct EtcdArgs {
     /// Undo what was written or deleted in the cluster since the last import.
     #[arg(long)]
     pub(crate) overwrite: bool,
+    /// Drop the past revisions of the cluster's other keys too.
+    #[arg(long)]
+    pub(crate) drop_history: bool,
+    /// Copy from an etcd with auth although the cluster has auth off.
+    #[arg(long)]
+    pub(crate) without_auth: bool,
 }
 
 /// How kvctl proves itself to etcd.

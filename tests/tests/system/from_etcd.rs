@@ -116,10 +116,17 @@ fn a_user_logs_in_again_when_the_token_expires() {
         .expect_code(6);
 
     std::fs::write(cluster.home().join("password"), "secret\n").expect("a file");
+    cluster
+        .kvctl_line(&format!("{import} --etcd-user root:secret"))
+        .expect_code(7);
     let import = follow(
         &cluster,
         &etcd,
-        &["--etcd-user=root", "--etcd-password-file=password"],
+        &[
+            "--etcd-user=root",
+            "--etcd-password-file=password",
+            "--without-auth",
+        ],
     );
     // A change of the password ends all tokens of the user.
     let change = [

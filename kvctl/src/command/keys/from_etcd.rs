@@ -5,6 +5,7 @@
 mod batch;
 mod copy;
 mod follow;
+mod history;
 mod inspection;
 mod lag;
 mod leases;
@@ -83,7 +84,7 @@ pub(crate) async fn run(
         stop: Stop::default(),
     };
     let leases = Leases::new(&source, &lease_client, session.printer);
-    let mut mirror = Mirror::new(&source, &client, &leases, args.etcd.overwrite);
+    let mut mirror = Mirror::new(&source, &client, &leases, &args.etcd);
     let result = tokio::select! {
         result = import.run(&mut mirror, &leases, global) => result,
         fault = leases.keep_alive() => Err(fault),
@@ -105,6 +106,9 @@ impl Import<'_> {
         global: &Global,
     ) -> Result<Answer, Fault> {
         self.source.revision().await?;
+        if !self.args.etcd.without_auth {
+            inspection::check_auth(self.source, self.client).await?;
+        }
         if self.source.has_users().await? {
             report::warn_of_users();
         }

@@ -6,6 +6,7 @@ use kvd_tests::{Background, Cluster, EtcdAccess, eventually};
 use rustix::process::Signal;
 use serde_json::Value;
 
+mod guards;
 mod newer;
 
 fn source(nodes: usize) -> Cluster {
@@ -69,7 +70,7 @@ fn keys_that_etcd_lacks_are_reported_or_pruned() {
     fill(&target, "app/", (0..6000).step_by(3), "128");
     source.kvctl_line("set theirs 1").ok();
     target.kvctl_line("set ours 1").ok();
-    let import = |flags| target.kvctl_line(&import_line(&source, flags));
+    let import = |flags| target.kvctl_line(&(import_line(&source, flags) + " --drop-history"));
 
     let before = export(&target);
     let preview = import("--prefix app/ --prune --dry-run -ojson").json();

@@ -8,10 +8,11 @@ use kvd_api::command::{Command, KeyRange, KeyValue, Op, RangeQuery, Txn};
 use kvd_api::limits::CommandLimits;
 use kvd_api::nested;
 use kvd_api::protocol::Consistency;
-use kvd_client::client::Client;
+use kvd_client::client::{Client, ClientError};
 use kvd_etcd_proto::KeyValue as EtcdItem;
 
 use super::copy::VALUES_PER_READ;
+use super::history;
 use super::listing::Listing;
 use super::newer::{Newer, Records};
 use super::report::{Others, undone};
@@ -61,7 +62,16 @@ pub(super) async fn inspect(
     let mut listing = Listing::new(source, client, records.source_revision);
     let (mut others, mut growth, mut allowed) = (Others::new(args.prune), 0, nested::VALUE_BYTES);
     let mut leases = BTreeSet::new();
+    // `--prune` makes all keys with the prefix the import's own.
+    let mut with_history = if args.drop_history || args.prune {
+        BTreeSet::new()
+    } else {
+        history::changed_keys(client, source.prefix()).await?
+    };
     while let Some(page) = listing.next().await? {
+        for key in &page.of_etcd {
+            with_history.remove(key);
+        }
         others.count(&page.others);
         for keys in page.others.chunks(VALUES_PER_READ).filter(|_| args.prune) {
             for ours in read(client, keys).await?.values() {
@@ -98,6 +108,12 @@ pub(super) async fn inspect(
         leases.extend(source.leases().await?.unwrap_or_default());
     }
     check_leases(&leases, &records.leases, client).await?;
+    if let Some(key) = with_history.first() {
+        return Err(history::refusal(key));
+    }
+    if !args.drop_history {
+        history::check_outside(client, source.prefix()).await?;
+    }
     Ok(Inspection {
         records,
         revision,
@@ -105,6 +121,22 @@ pub(super) async fn inspect(
         others,
         newer,
     })
+}
+
+/// Fails if etcd guards its keys with auth, and the cluster would not.
+pub(super) async fn check_auth(source: &Source, client: &Client) -> Result<(), Fault> {
+    if !source.has_auth().await? {
+        return Ok(());
+    }
+    match client.rights(Consistency::Linearizable).await {
+        Ok(table) if table.is_enabled => return Ok(()),
+        Ok(_) => {}
+        Err(ClientError::Refused(refusal)) if refusal.is_for_version() => {}
+        Err(error) => return Err(error.into()),
+    }
+    let what = "etcd has auth on and the cluster has it off, so more clients could use the keys";
+    Err(Fault::new(ExitCode::Refused, what)
+        .with_help("add the users and run kvctl auth enable, or accept that with --without-auth"))
 }
 
 /// Those of some sorted keys that the cluster has.

@@ -12,9 +12,11 @@ use kvd_api::protocol::{Consistency, Refusal};
 use kvd_client::client::{Client, ClientError, PendingWrite};
 
 use super::batch::{Batch, Change};
+use super::history;
 use super::leases::Leases;
 use super::newer::unix_s;
 use super::source::{Source, successor};
+use crate::cli::EtcdArgs;
 use crate::command::shown;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
@@ -31,6 +33,7 @@ pub(super) struct Mirror<'a> {
     /// Changes that have certainly taken effect; `None` until the import begins.
     written: Option<u64>,
     overwrites: bool,
+    drops_history: bool,
     /// All members knew imports when this one began, and so mark its values.
     is_marked: bool,
     /// During the copy: its revision of etcd, and the first key that may not be written yet.
@@ -42,7 +45,7 @@ impl<'a> Mirror<'a> {
         source: &'a Source,
         client: &'a Client,
         leases: &'a Leases<'a>,
-        overwrites: bool,
+        args: &EtcdArgs,
     ) -> Mirror<'a> {
         Mirror {
             source,
@@ -51,7 +54,8 @@ impl<'a> Mirror<'a> {
             in_flight: VecDeque::new(),
             bytes_in_flight: 0,
             written: None,
-            overwrites,
+            overwrites: args.overwrite,
+            drops_history: args.drop_history,
             is_marked: true,
             copy: None,
         }
@@ -194,6 +198,10 @@ impl<'a> Mirror<'a> {
     }
 
     async fn raise_revision(&self, to: u64) -> Result<(), Fault> {
+        // Others may have written since the inspection.
+        if !self.drops_history {
+            history::check_outside(self.client, self.source.prefix()).await?;
+        }
         let raise = EtcdChange::RaiseRevision { to };
         checked(self.client.write(raise.into()).await)?;
         Ok(())

@@ -109,7 +109,7 @@ pub(super) fn progress_bar(template: &str, is_wanted: bool) -> ProgressBar {
 pub(super) fn warn_of_users() {
     write_stderr(
         "warning: etcd's users and roles are not copied; add them with kvctl user add and kvctl \
-         role add, then run kvctl auth enable\n",
+         role add\n",
     );
 }
 

@@ -11,8 +11,8 @@ use kvd_etcd_proto::client::Client;
 use kvd_etcd_proto::client::tonic::metadata::AsciiMetadataValue;
 use kvd_etcd_proto::client::tonic::{Code, Status};
 use kvd_etcd_proto::{
-    AuthUserListResponse, Empty, Error, KeyValue, LeaseLeasesResponse, LeaseTimeToLiveRequest,
-    LeaseTimeToLiveResponse, Method, RangeRequest, RangeResponse,
+    AuthStatusResponse, AuthUserListResponse, Empty, Error, KeyValue, LeaseLeasesResponse,
+    LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, Method, RangeRequest, RangeResponse,
 };
 use tokio::sync::Mutex;
 
@@ -146,6 +146,20 @@ impl Source {
             Err(status) => Err(status),
         };
         self.call(list).await
+    }
+
+    /// Whether etcd has auth on. Before 3.5 it cannot tell, and then its users count.
+    pub(super) async fn has_auth(&self) -> Result<bool, Fault> {
+        let ask = async |client: Client| match client.call(Method::AuthStatus, Empty {}).await {
+            Ok(AuthStatusResponse { enabled, .. }) => Ok(Some(enabled)),
+            Err(status) if status.code() == Code::PermissionDenied => Ok(Some(true)),
+            Err(status) if status.code() == Code::Unimplemented => Ok(None),
+            Err(status) => Err(status),
+        };
+        match self.call(ask).await? {
+            Some(is_enabled) => Ok(is_enabled),
+            None => self.has_users().await,
+        }
     }
 
     /// Whether etcd has users. It refuses to list them only if it has some.

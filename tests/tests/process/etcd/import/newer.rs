@@ -18,7 +18,7 @@ fn later_import_takes_etcds_changes_but_undoes_none_of_the_cluster() {
     }
     source.kvctl_line("set shop/0002 theirs").ok();
     // This drops the history, and the records must come from a snapshot.
-    import(&target, "--prefix mail/").ok();
+    import(&target, "--prefix mail/ --drop-history").ok();
     target.kvctl_line("log discard").ok();
     target.nodes[0].stop();
     target.start_all();
@@ -97,7 +97,7 @@ fn dry_run_counts_the_leases_of_both_sides() {
         .nodes(1)
         .set("limits", "leases", 4_i64)
         .build();
-    let import = |flags| target.kvctl_line(&import_line(&source, flags));
+    let import = |flags| target.kvctl_line(&(import_line(&source, flags) + " --drop-history"));
     target.kvctl_line("set own 1 --ttl 1h").ok();
     for key in ["a/1", "a/2", "b/1"] {
         source.kvctl_line(&format!("set {key} 1 --ttl 1h")).ok();
@@ -130,7 +130,7 @@ fn own_values_stay_the_clusters_through_imports_and_following() {
     fill(&source, "a", 0..2, "1");
     import("--yes").ok();
     target.kvctl_line("set own ours").ok();
-    import("--yes").ok();
+    import("--drop-history").ok();
     import("--prune").expect_code(7);
     let mut following = follow(&source, &target, "-ojson");
     source.kvctl_line("set own theirs").ok();
@@ -167,7 +167,9 @@ fn neither_another_etcd_nor_following_brings_a_deleted_key_back() {
     target
         .kvctl_line(&import_line(&other, "--yes"))
         .expect_code(7);
-    target.kvctl_line(&import_line(&other, "--prefix b")).ok();
+    target
+        .kvctl_line(&import_line(&other, "--prefix b --drop-history"))
+        .ok();
     assert_eq!(export(&target), "");
 }
 
