@@ -31,6 +31,8 @@ clusterName: ""
 
 # Each entry, such as {name: app}, gets the Secret NAME-client-app, or the one in its `secretName`.
 clients: []
+# Names to revoke, such as [app]. A client can leave `clients` only if it is named here, or is revoked already.
+revokedClients: []
 
 backup:
   # As for a CronJob, such as "0 3 * * *". Without it there are no backups.

@@ -1,7 +1,10 @@
 //! Prints the output of a command in the chosen format. Commands return a [`View`]; only this
 //! module and the bulk commands print.
 
+use std::fs::{File, Permissions};
 use std::io::{self, IsTerminal as _, Write};
+use std::os::fd::AsFd as _;
+use std::os::unix::fs::PermissionsExt as _;
 use std::sync::mpsc;
 use std::time::Duration;
 
@@ -205,6 +208,23 @@ pub(crate) fn write(bytes: &[u8]) -> Result<(), Fault> {
     let mut out = io::stdout().lock();
     let written = out.write_all(bytes).and_then(|()| out.flush());
     written.map_err(|error| output_fault(&error))
+}
+
+/// Closes a file behind standard output to other users. A command that prints a private key, a
+/// token, a context or a backup calls this before it changes anything.
+pub(crate) fn make_private() -> Result<(), Fault> {
+    let restrict = || {
+        let file = File::from(io::stdout().as_fd().try_clone_to_owned()?);
+        let metadata = file.metadata()?;
+        if metadata.is_file() && metadata.permissions().mode() & 0o077 != 0 {
+            file.set_permissions(Permissions::from_mode(0o600))?;
+        }
+        Ok(())
+    };
+    restrict().map_err(|error: io::Error| {
+        Fault::usage(format!("standard output cannot be made private: {error}"))
+            .with_help("remove the file, and run umask 077 before you redirect the output")
+    })
 }
 
 /// Writes an error as an object to standard output, if the format is JSON.

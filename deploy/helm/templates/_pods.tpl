@@ -34,9 +34,9 @@ imagePullPolicy: {{ . }}
 {{ include "kvd.securityContext" (list .Values.containerSecurityContext $defaults) }}
 {{- end }}
 
-{{/* Not empty if the tag of the image names a release before 0.1.3, which has no `kvctl chart`. */}}
+{{/* Not empty if the tag of the image names a release before 0.2.0, whose `kvctl chart` cannot run these jobs. */}}
 {{- define "kvd.oldImage" -}}
-{{ regexFind ":v?0[.]1[.][012](@|$)" (include "kvd.container" . | fromYaml).image }}
+{{ regexFind ":v?0[.]1[.][0-9]+(@|$)" (include "kvd.container" . | fromYaml).image }}
 {{- end }}
 
 {{/* The container of a node, for the StatefulSet and for a recovery. Takes root, and nodeName as YAML. It ends within `env`. */}}

@@ -25,6 +25,14 @@
 {{- if and .Values.certificates .Values.clients -}}
   {{- fail "clients needs the shared secret: with certificates, your CA issues those of clients too" -}}
 {{- end -}}
+{{- if and .Values.certificates .Values.revokedClients -}}
+  {{- fail "revokedClients needs the shared secret: with certificates, use kvctl cert revoke" -}}
+{{- end -}}
+{{- range .Values.clients -}}
+  {{- if has .name ($.Values.revokedClients | default list) -}}
+    {{- fail (printf "the client %s is in both clients and revokedClients" .name) -}}
+  {{- end -}}
+{{- end -}}
 {{- if and .Values.certificates (.Values.backup).schedule (not .Values.adminCertificate) -}}
   {{- fail "with certificates, backup.schedule needs adminCertificate" -}}
 {{- end -}}
@@ -32,7 +40,7 @@
   {{- fail "metrics.prometheusRule needs metrics.podMonitor" -}}
 {{- end -}}
 
-{{- $needsNewImage := or .Values.clients (.Values.backup).schedule (.Values.metrics).enabled ((.Values.metrics).podMonitor).enabled -}}
+{{- $needsNewImage := or .Values.clients .Values.revokedClients (.Values.backup).schedule (.Values.metrics).enabled ((.Values.metrics).podMonitor).enabled -}}
 {{- if and $needsNewImage (include "kvd.oldImage" .) -}}
-  {{- fail "clients, backup and metrics need the image 0.1.3 or later: set image.repository and image.tag" -}}
+  {{- fail "clients, backup and metrics need the image 0.2.0 or later: set image.repository and image.tag" -}}
 {{- end -}}

@@ -1,4 +1,4 @@
-{{- if .Values.clients }}
+{{- if or .Values.clients .Values.revokedClients }}
 {{- $name := print (include "kvd.shortName" .) "-clients" }}
 {{- $args := list "clients" "--timeout" "2m" (include "kvd.name" .) }}
 {{- $secrets := list }}
@@ -10,7 +10,11 @@
   {{- $secrets = append $secrets $secret }}
   {{- $args = append $args (print .name "=" $secret) }}
 {{- end }}
-{{- $rules := list (concat (list "" "secrets" "get, create, patch") $secrets) }}
+{{- range .Values.revokedClients }}
+  {{- $args = concat $args (list "--revoke" .) }}
+{{- end }}
+{{- /* A rule without names would apply to all Secrets. */}}
+{{- $rules := empty $secrets | ternary list (list (concat (list "" "secrets" "get, create, patch") $secrets)) }}
 {{- $job := dict "root" . "name" $name "account" $name "rules" $rules "args" $args "schedule" "17 * * * *" }}
 {{- $pod := include "kvd.jobPod" $job }}
 {{ include "kvd.account" $job }}

@@ -20,6 +20,25 @@ upgrade that cannot do harm needs no job, and so nothing can hold it up.
 {{- $args := list "prepare" $name "--selector" $selector "--replicas" (toString .Values.replicas) "--memory" $memory "--secret" $secret -}}
 {{- $rules := list (list "apps" "statefulsets" "list") (list "apps" "controllerrevisions" "get") (list "" "persistentvolumeclaims, pods" "list") (list "" "configmaps" "get" $name) -}}
 
+{{- $clientsJob := print (include "kvd.shortName" .) "-clients" -}}
+{{- $args = concat $args (list "--clients-job" $clientsJob) -}}
+{{- $rules = append $rules (list "batch" "cronjobs" "get" $clientsJob) -}}
+{{- $clients := list -}}
+{{- range .Values.clients -}}
+  {{- $clients = append $clients .name -}}
+  {{- $args = concat $args (list "--client" .name) -}}
+{{- end -}}
+{{- range .Values.revokedClients -}}
+  {{- $args = concat $args (list "--revoke" .) -}}
+{{- end -}}
+{{- range lookup "batch/v1" "CronJob" .Release.Namespace $clientsJob | dig "spec" "jobTemplate" "spec" "template" "spec" "containers" list -}}
+  {{- range .args -}}
+    {{- if and (contains "=" .) (not (has (splitList "=" . | first) $clients)) -}}
+      {{- $isNeeded = true -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+
 {{- if not (or .Values.existingSecret .Values.certificates) -}}
   {{- $args = append $args "--make-secret" -}}
   {{- $rules = append $rules (list "" "secrets" "get, create, patch" $secret) -}}
@@ -40,7 +59,7 @@ upgrade that cannot do harm needs no job, and so nothing can hold it up.
 {{- end -}}
 
 {{- if and $isNeeded (include "kvd.oldImage" .) -}}
-  {{- fail "an install, and an upgrade with a check, need the image 0.1.3 or later: set image.repository and image.tag" -}}
+  {{- fail "an install, and an upgrade with a check, need the image 0.2.0 or later: set image.repository and image.tag" -}}
 {{- end -}}
 
 {{- $always := list "pre-install" "pre-rollback" -}}

@@ -17,6 +17,9 @@ pub(crate) enum ChartVerb {
         /// The clients, and the names of their Secrets.
         #[arg(value_name = "CLIENT=SECRET")]
         clients: Vec<String>,
+        /// A client to revoke, unless it is revoked.
+        #[arg(long, value_name = "CLIENT")]
+        revoke: Vec<String>,
     },
     /// Save a backup, and remove the oldest ones of this cluster.
     Backup {
@@ -59,4 +62,13 @@ pub(crate) struct PrepareArgs {
     /// A volume claim that must exist.
     #[arg(long, value_name = "NAME")]
     pub(crate) need_claim: Option<String>,
+    /// The CronJob that has the present clients among its arguments.
+    #[arg(long, value_name = "NAME")]
+    pub(crate) clients_job: Option<String>,
+    /// A client that stays, or is new.
+    #[arg(long, value_name = "CLIENT")]
+    pub(crate) client: Vec<String>,
+    /// A client that may be dropped, and is revoked then.
+    #[arg(long, value_name = "CLIENT")]
+    pub(crate) revoke: Vec<String>,
 }

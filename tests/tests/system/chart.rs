@@ -30,7 +30,7 @@ const GROUPS: &[(&str, &str)] = &[
         "storage=1Gi,storageClass=fast",
         r#"storageClassName: "fast""#,
     ),
-    ("existingSecret=own", r#""--secret","own"]"#),
+    ("existingSecret=own", r#""--secret","own","#),
     (
         "certificates=own,adminCertificate=ops,clusterName=prod",
         r#"secretName: "ops""#,
@@ -38,6 +38,11 @@ const GROUPS: &[(&str, &str)] = &[
     (
         "clients[0].name=a,clients[1].name=b,clients[1].secretName=own",
         r#"resourceNames: ["kvd-client-a","own"]"#,
+    ),
+    ("revokedClients={a}", r#""kvd","--revoke","a"]"#),
+    (
+        "clients[0].name=a,revokedClients={b}",
+        r#""kvd-clients","--client","a","--revoke","b""#,
     ),
     ("backup.schedule=@daily,backup.keep=3", r#""--keep","3""#),
     (
@@ -92,6 +97,12 @@ const WRONG: &[(&str, &str)] = &[
     ("image=kvd:0.1.2,backup.schedule=@daily", "need the image"),
     ("image=kvd:0.1.2", "need the image"),
     ("image.tag=0.1.2@sha256:abc", "need the image"),
+    ("image.tag=0.1.4", "need the image"),
+    ("clients[0].name=a,revokedClients={a}", "in both"),
+    (
+        "certificates=own,revokedClients={a}",
+        "use kvctl cert revoke",
+    ),
     ("image.tag=v0.1.1", "need the image"),
     ("persistence.size=1Gi", "persistence"),
     ("fromBackup.fiel=a", "fiel"),
@@ -153,6 +164,8 @@ fn check_values(helm: &dyn Fn(&str) -> Ran) {
         assert!(ran.stderr.contains(reason), "{values}: {}", ran.stderr);
     }
     assert!(!plain.contains("kind: Secret"));
+    let job = helm("template kvd --set revokedClients={a} -s templates/clients.yaml").ok();
+    assert!(!job.contains("resources: [secrets]"), "{job}");
 }
 
 #[test]

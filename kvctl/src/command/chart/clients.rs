@@ -8,8 +8,8 @@ use raft_net::Credentials;
 use raft_net::pki::{CERTIFICATE_DAYS, CertificateFacts, SharedSecret};
 use serde_json::Value;
 
-use super::access;
 use super::kubernetes::{SECRETS, file_in, is_owned, new_secret};
+use super::{access, revocation};
 use crate::cli::Global;
 use crate::command::admin::cert::{announce, secret};
 use crate::command::rights::known::Certificate;
@@ -36,7 +36,12 @@ struct Contents {
     trusted: Vec<String>,
 }
 
-pub(super) async fn run(owner: &str, clients: &[String], global: &Global) -> Result<(), Fault> {
+pub(super) async fn run(
+    owner: &str,
+    clients: &[String],
+    revoked: &[String],
+    global: &Global,
+) -> Result<(), Fault> {
     let file = secret::file(None).ok_or_else(|| Fault::usage("there is no shared secret"))?;
     let session = access::session(global).await?;
     let shared = secret::load(&file, &session).await?;
@@ -52,6 +57,12 @@ pub(super) async fn run(owner: &str, clients: &[String], global: &Global) -> Res
     };
     // One wrong entry must not let the other certificates expire.
     let mut outcome = Ok(());
+    for name in revoked {
+        if let Err(fault) = revocation::revoke(name, global, &issuer.session).await {
+            issuer.session.printer.report(&fault);
+            outcome = Err(Fault::no("not all of revokedClients are revoked"));
+        }
+    }
     for entry in clients {
         if let Err(fault) = issuer.provide(entry).await {
             issuer.session.printer.report(&fault);

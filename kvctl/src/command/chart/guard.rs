@@ -134,6 +134,30 @@ impl Change {
     }
 }
 
+/// The clients that the CronJob `job` provides for, and that are not `listed`.
+pub(super) fn dropped_clients(job: &Value, listed: &[String]) -> Result<Vec<String>, Fault> {
+    let container = part_of_pod(&job["spec"]["jobTemplate"], "containers", "kvctl");
+    let args = container
+        .and_then(|container| container["args"].as_array())
+        .ok_or_else(|| Fault::no("the CronJob for clients is not as the chart makes it"))?;
+    Ok(args
+        .iter()
+        .filter_map(|arg| Some(arg.as_str()?.split_once('=')?.0.to_owned()))
+        .filter(|client| !listed.contains(client))
+        .collect())
+}
+
+/// A dropped client keeps its certificate, so it must be among those `to_revoke`.
+pub(super) fn check_dropped(dropped: &[String], to_revoke: &[String]) -> Result<(), Fault> {
+    let Some(client) = dropped.iter().find(|client| !to_revoke.contains(client)) else {
+        return Ok(());
+    };
+    let what = format!("the client {client} would leave the list clients, and keep its access");
+    Err(Fault::no(what).with_help(format!(
+        "keep it in clients, or add it to revokedClients; before a rollback, run kvctl cert revoke {client}"
+    )))
+}
+
 fn part_of_pod<'a>(set: &'a Value, list: &str, name: &str) -> Option<&'a Value> {
     let parts = set["spec"]["template"]["spec"][list].as_array()?;
     parts.iter().find(|it| it["name"] == name)
@@ -197,6 +221,26 @@ mod tests {
         other_secret.next.secret = "other".into();
         assert!(same.check_names().is_ok() && !same.lowers_memory() && !same.lowers_replicas());
         assert!(renamed.check_names().is_err() && other_secret.check_names().is_err());
+    }
+
+    #[test]
+    fn client_is_dropped_only_for_its_revocation() {
+        let args = ["clients", "kvd", "app=own", "web=app", "--revoke", "old"];
+        let pod = serde_json::json!({"spec": {"containers": [{"name": "kvctl", "args": args}]}});
+        let job = serde_json::json!({"spec": {"jobTemplate": {"spec": {"template": pod}}}});
+        let names = |text: &str| text.split(' ').map(String::from).collect::<Vec<_>>();
+        for (listed, to_revoke, passes) in [
+            ("web app new", "", true),
+            ("app", "web", true),
+            ("", "app web", true),
+            ("app", "old", false),
+            ("", "app", false),
+        ] {
+            let dropped = dropped_clients(&job, &names(listed)).unwrap();
+            let checked = check_dropped(&dropped, &names(to_revoke));
+            assert_eq!(checked.is_ok(), passes, "{listed}; {to_revoke}");
+        }
+        assert!(dropped_clients(&Value::Null, &[]).is_err());
     }
 
     #[test]

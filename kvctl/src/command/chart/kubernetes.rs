@@ -46,6 +46,10 @@ pub(super) const STATEFUL_SETS: Kind = Kind {
     group: "apis/apps",
     plural: "statefulsets",
 };
+pub(super) const CRON_JOBS: Kind = Kind {
+    group: "apis/batch",
+    plural: "cronjobs",
+};
 pub(super) const REVISIONS: Kind = Kind {
     group: "apis/apps",
     plural: "controllerrevisions",

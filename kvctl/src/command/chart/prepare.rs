@@ -5,11 +5,11 @@
 use raft_net::pki::SharedSecret;
 use serde_json::{Value, json};
 
-use super::access;
 use super::guard::{Change, Pods};
 use super::kubernetes::{
     CLAIMS, CONFIG_MAPS, PODS, REVISIONS, SECRETS, STATEFUL_SETS, name_of, new_secret,
 };
+use super::{access, revocation};
 use crate::cli::{Global, PrepareArgs};
 use crate::command::budget;
 use crate::fault::Fault;
@@ -31,6 +31,8 @@ pub(super) async fn run(args: &PrepareArgs, global: &Global) -> Result<(), Fault
                 .with_help("correct fromBackup.volume, or unset fromBackup.file"),
         );
     }
+    // After all other checks, because no rollback takes a revocation back.
+    revocation::revoke_dropped(args, global).await?;
     // Another secret would shut out all clients of running nodes.
     if args.make_secret && sets.is_empty() && SECRETS.get(&args.secret).await?.is_none() {
         let files = [("secret", &SharedSecret::generate()[..])];

@@ -338,3 +338,28 @@ fn wrong_settings_are_named_before_anything_is_written() {
         assert!(!cluster.file("n1").exists());
     }
 }
+
+#[test]
+fn job_of_the_chart_revokes_the_named_clients() {
+    let cluster = founded();
+    let address = cluster.address(1);
+    let write = |name: &str| {
+        let files = format!("--ca {name}.pem --cert {name}.pem --key {name}.pem");
+        cluster.run(
+            1,
+            &format!("kvctl -e {address} {files} --timeout 3s set color blue"),
+        )
+    };
+    for name in ["db", "web"] {
+        let issue = format!("kvctl cert issue {name} --stdout >{name}.pem");
+        cluster.run(1, &issue).ok();
+        write(name).ok();
+    }
+    // `db` could be a serial number, and `abc` too, which never had a certificate.
+    let job = format!("kvctl -e {address} chart clients kvd --revoke db --revoke abc");
+    for _ in 0..2 {
+        cluster.run(1, &job).ok();
+    }
+    write("db").expect_code(6);
+    write("web").ok();
+}

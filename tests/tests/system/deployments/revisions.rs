@@ -3,7 +3,7 @@
 use kvd_tests::{commands_of_chapter, commands_of_opening, eventually};
 use raft_net::pki::SharedSecret;
 
-use super::writer::{Writer, issue_certificate, kvctl};
+use super::writer::{Writer, fetch_certificate, issue_certificate, kvctl};
 use super::{KUBERNETES, UPGRADE, assert_refused, follow, on_kubernetes, shell, upgrade};
 
 fn secret() -> String {
@@ -115,6 +115,30 @@ fn too_few_pods_and_too_little_memory_are_refused() {
             assert_refused(&upgrade(values), "allows 56");
         }
         writer.finish();
+    });
+}
+
+#[test]
+fn client_leaves_the_list_only_with_its_revocation() {
+    on_kubernetes(4, || {
+        shell("helm install kvd deploy/helm --set replicas=1 --wait").ok();
+        shell(&upgrade("clients[0].name=app --wait --wait-for-jobs")).ok();
+        fetch_certificate("kvd");
+        let write = kvctl("app.pem") + " set color red";
+        for line in [
+            "helm upgrade kvd deploy/helm --set replicas=1",
+            &upgrade("clients[0].name=web,revokedClients[0]=other"),
+            "helm rollback kvd 1",
+        ] {
+            assert_refused(line, "app would leave the list");
+        }
+        shell("helm rollback kvd 2").ok();
+        shell(&write).ok();
+
+        shell(&upgrade("clients[0].name=web,revokedClients[0]=app")).ok();
+        assert_ne!(shell(&write).code, 0);
+        shell("kubectl exec kvd-0 -- kvctl cert revoke web --force; helm rollback kvd 1").ok();
+        assert_ne!(shell(&write).code, 0);
     });
 }
 

@@ -28,7 +28,7 @@ use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::output::{View, record, write_stderr};
 
-pub(super) async fn run(
+pub(crate) async fn run(
     args: &RevokeArgs,
     global: &Global,
     session: &Session,
