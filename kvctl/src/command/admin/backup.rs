@@ -21,7 +21,7 @@ use crate::document::failure::ErrorKind;
 use crate::document::files::Backup;
 use crate::exit::ExitCode;
 use crate::fault::{Fault, NOTHING_WRITTEN};
-use crate::output::{Printer, View, record};
+use crate::output::{Printer, View, make_private, record};
 use crate::signals::Signals;
 
 pub(crate) async fn save(
@@ -70,6 +70,7 @@ pub(crate) async fn print(
     if out.is_terminal() {
         return Err(Fault::usage("a backup is not written to a terminal").with_help("redirect it to a file; kubectl exec must run without -t, and docker compose exec with -T"));
     }
+    make_private()?;
     let failed = |source| SaveError::Io {
         file: "standard output".into(),
         source,

@@ -1,11 +1,12 @@
-//! No command destroys a private key, a backup, or a link to a file.
+//! No command destroys a private key, a backup, or a link to a file, or shows them to other users.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
+use std::process::Stdio;
 
 use kvd::durable_file;
-use kvd_tests::Cluster;
+use kvd_tests::{Cluster, free_port};
 use raft_net::pem_blocks;
 use raft_net::pki::Authority;
 
@@ -140,4 +141,48 @@ fn drawing_replaces_a_drawing_but_no_file_of_kvd() {
         draw(option, &drawing).expect_code(0);
     }
     assert!(read(&drawing).starts_with("sequenceDiagram"));
+}
+
+#[test]
+fn redirected_secrets_are_private() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let out = cluster.home().join("out");
+    let address = || format!("127.0.0.1:{}", free_port());
+    cluster.kvctl_line("cert issue own").ok();
+    let context = format!(
+        "context add own -e {} --ca {} --cert own.pem --key own.key",
+        address(),
+        cluster.secrets().join("ca.pem").display()
+    );
+    cluster.kvctl_line(&context).ok();
+    let add = format!("member add b={} --bundle b.kvd", address());
+    cluster.kvctl_line(&add).ok();
+    let mut wrong = Vec::new();
+    for (line, is_secret) in [
+        ("cert issue app --stdout".to_owned(), true),
+        ("backup save --stdout".to_owned(), true),
+        ("backup save --stdout --format etcd".to_owned(), true),
+        ("context export own -".to_owned(), true),
+        ("member token b.kvd".to_owned(), true),
+        ("token create --bundle b.kvd -ojson".to_owned(), true),
+        (format!("member add c={} --token", address()), true),
+        (format!("member replace c d={} --token", address()), true),
+        (format!("token create e={}", address()), true),
+        ("cert issue web".to_owned(), false),
+        ("member list".to_owned(), false),
+    ] {
+        let file = fs::File::create(&out).expect("the test owns the directory");
+        let for_all = fs::Permissions::from_mode(0o644);
+        file.set_permissions(for_all).expect("its own file");
+        let mut command = cluster.kvctl_command(&line.split(' ').collect::<Vec<_>>());
+        command.stdin(Stdio::null()).stdout(file);
+        let ran = command.output().expect("kvctl starts");
+        let written = out.metadata().expect("it was made");
+        assert!(ran.status.success() && written.len() > 0, "{line}: {ran:?}");
+        let mode = written.permissions().mode() & 0o777;
+        if mode != if is_secret { 0o600 } else { 0o644 } {
+            wrong.push(format!("{line}: {mode:o}"));
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
 }

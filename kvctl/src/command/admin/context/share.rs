@@ -105,6 +105,7 @@ pub(super) fn export(
     let to = to.unwrap_or_else(|| PathBuf::from(format!("{name}.kvctl")));
     if to == Path::new("-") {
         let text = exported.encode().map_err(|error| unusable(name, &error))?;
+        output::make_private()?;
         output::write(text.as_bytes())?;
         Printer::new(global).note("this holds a secret key: anyone who has it can use the cluster");
         return Ok(Answer::printed());
