@@ -99,7 +99,7 @@ enum Binding {
     Nothing,
     /// etcd's simple tokens end when auth is turned off, and when their lifetime changes.
     PeriodOfAuth,
-    /// The digest of what `--auth-token` names.
+    /// The digest of what `--auth-token` names. These tokens too end when auth is turned off.
     Keys(u64),
 }
 
@@ -148,7 +148,7 @@ impl Logins {
         let parts: &[u64] = match self.0.binding {
             Binding::Nothing => return,
             Binding::PeriodOfAuth => &[cluster, store.auth_pauses(), self.token_lifetime_ms()],
-            Binding::Keys(digest) => &[cluster, digest],
+            Binding::Keys(digest) => &[cluster, digest.wrapping_add(store.auth_pauses())],
         };
         let bytes = Vec::from_iter(parts.iter().flat_map(|part| part.to_le_bytes()));
         self.0.realm.store(command_crc(&bytes), Relaxed);

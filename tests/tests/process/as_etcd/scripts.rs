@@ -236,6 +236,38 @@ fn token_ends_with_any_change_of_what_its_flag_names() {
 }
 
 #[test]
+fn jwt_ends_when_auth_is_turned_off_and_on() {
+    let home = EtcdHome::of_kvd();
+    home.run("echo first >a").ok();
+    let line = "ETCD_ROOT_PASSWORD=p etcd $PORTS --data-dir d --auth-token jwt,priv-key=a,sign-method=HS256";
+    let node = home.start(line);
+    let log_in = || {
+        let login = post(
+            &home,
+            "auth/authenticate",
+            &json!({ "name": "root", "password": "p" }),
+        );
+        login.json()["token"].as_str().unwrap().to_owned()
+    };
+    let is_served = |token: &str, call: &str| {
+        let (path, headers) = (format!("/v3/auth/{call}"), [("Authorization", token)]);
+        http_request(home.clients, "POST", &path, &headers, b"")
+            .unwrap()
+            .code
+            == 200
+    };
+    let old = log_in();
+    assert!(is_served(&old, "disable"));
+    assert_eq!(post(&home, "auth/enable", &json!({})).code, 200);
+    let new = log_in();
+    let served = || [&old, &new].map(|token| is_served(token, "user/list"));
+    assert_eq!(served(), [false, true]);
+    drop(node);
+    let _node = home.start(line);
+    assert_eq!(served(), [false, true]);
+}
+
+#[test]
 fn json_log_has_the_time_and_the_message_under_etcds_keys_too() {
     let home = EtcdHome::of_kvd();
     let refused = home

@@ -49,13 +49,13 @@ const ROWS: [(&str, &str, Option<&str>, [bool; 2]); 13] = [
     (JWT, "true", Some(SIMPLE), [false, false]),
     (SIMPLE, "true", Some(JWT), [false, false]),
     (JWT, "true", Some(JWT), [true, true]),
-    // The reference lists these differences.
     (
         JWT,
         "ctl auth disable; ctl auth enable",
         None,
-        [false, true],
+        [false, false],
     ),
+    // The reference lists this difference.
     (JWT, "ctl user add bob:p", None, [false, true]),
 ];
 
