@@ -239,6 +239,10 @@ fn config(command: &ConfigCommand, logging: &Logging) -> Result<(), Failure> {
             let file = config_file(node.path());
             let (_, loaded) = load(node, logging)?;
             node_files::check_key_mode(&loaded.config)?;
+            for warning in node_files::unfit_authorities(&loaded.config) {
+                logging.say(Level::WARN, &warning);
+            }
+            node_files::check_issuers(&loaded.config)?;
             print(&format!("{}: ok\n", file.display()))
         }
         ConfigCommand::Show(node) => {

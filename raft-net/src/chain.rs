@@ -3,11 +3,11 @@
 use std::cmp::Reverse;
 use std::time::{Duration, SystemTime};
 
-use rustls_pki_types::{CertificateDer, UnixTime};
+use rustls_pki_types::CertificateDer;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::time::ASN1Time;
 
-use crate::credentials::verify_at;
+use crate::issuers::Trusted;
 
 pub(crate) fn parsed(der: &[u8]) -> Option<X509Certificate<'_>> {
     Some(x509_parser::parse_x509_certificate(der).ok()?.1)
@@ -64,7 +64,7 @@ pub(crate) fn in_order(all: Vec<CertificateDer<'static>>) -> Vec<CertificateDer<
 }
 
 /// The last second of the first certificate and of the intermediate CAs that it needs. The dates of
-/// a trusted CA do not count, as in a handshake. Without `roots`, all that signs itself is trusted.
+/// a trusted CA do not count here. Without `roots`, all that signs itself is trusted.
 pub(crate) fn end(
     chain: &[CertificateDer<'static>],
     roots: Option<&[CertificateDer<'static>]>,
@@ -78,7 +78,9 @@ pub(crate) fn end(
     let above = match roots {
         _ if chain.len() == 1 => Vec::new(),
         // The sender chooses the chain, so nothing that is unverified may prolong it.
-        Some(roots) => verify_at(roots, &chain, UnixTime::now()).unwrap_or_else(|_| chain.clone()),
+        Some(roots) => Trusted::Undated(roots)
+            .verify_now(&chain)
+            .unwrap_or_else(|_| chain.clone()),
         None => {
             let path = path(&chain, 0).into_iter().map(|at| chain[at].clone());
             path.filter(|it| parsed(it).is_some_and(|it| !is_root(&it)))

@@ -4,6 +4,7 @@
 use std::fmt;
 use std::fs;
 use std::io;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Once};
 use std::time::{Duration, SystemTime};
@@ -13,9 +14,12 @@ use rustls::crypto::CryptoProvider;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 
 use crate::access::{Access, check_permissions};
+use crate::chain::parsed;
 use crate::foreign::peers::Peers;
 use crate::identity::{Identity, IdentityError};
-use crate::issuers::{Side, roots_for};
+use crate::issuers::Trusted;
+use crate::issuers::rules::dates;
+use crate::issuers::unfit::unfit_issuer;
 use crate::pem;
 
 /// The names of the files that [`Credentials::load`] reads. `deny` is optional.
@@ -121,6 +125,8 @@ pub struct Credentials {
 struct Inner {
     authorities: Vec<CertificateDer<'static>>,
     roots: Arc<RootCertStore>,
+    /// The name of each authority in DER, and its [`dates`].
+    terms: Vec<(Vec<u8>, RangeInclusive<i64>)>,
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
     identity: Identity,
@@ -164,9 +170,15 @@ impl Credentials {
         check_key(&chain, &key)?;
         let identity = crate::named::identity_of(&chain)?;
         let not_after = verify(&authorities, &chain, &identity)?;
+        let terms = authorities
+            .iter()
+            .filter_map(|der| parsed(der))
+            .map(|authority| (authority.subject().as_raw().to_vec(), dates(&authority)))
+            .collect();
         let inner = Inner {
             authorities,
             roots: Arc::new(roots),
+            terms,
             chain,
             key,
             identity,
@@ -287,14 +299,30 @@ impl Credentials {
     /// Whether a client's chain is valid at this moment under one of the trusted authorities.
     #[must_use]
     pub fn has_issued(&self, chain: &[CertificateDer<'static>]) -> bool {
-        verify_at(self.authorities(), chain, UnixTime::now()).is_ok()
+        Trusted::Own(self.authorities()).verify_now(chain).is_ok()
     }
 
-    /// The trusted authority under which a client's chain is valid at this moment.
+    /// Whether a client's chain, which a handshake has verified, fails now for the dates of its
+    /// authority. This is quick while all authorities are in force.
+    #[must_use]
+    pub fn has_outlived_authority(&self, chain: &[CertificateDer<'static>]) -> bool {
+        let now = UnixTime::now().as_secs().cast_signed();
+        let is_issuer = |name: &[u8]| {
+            let mut all = chain.iter().filter_map(|der| parsed(der));
+            all.any(|below| below.issuer().as_raw() == name)
+        };
+        let mut terms = self.inner.terms.iter();
+        terms.any(|(name, dates)| !dates.contains(&now) && is_issuer(name))
+            && !self.has_issued(chain)
+    }
+
+    /// The trusted authority that has issued a client's chain, whether it is in force or not.
     #[must_use]
     pub fn issuer_of(&self, chain: &[CertificateDer<'static>]) -> Option<&CertificateDer<'static>> {
         self.authorities().iter().find(|authority| {
-            verify_at(std::slice::from_ref(authority), chain, UnixTime::now()).is_ok()
+            Trusted::Undated(std::slice::from_ref(authority))
+                .verify_now(chain)
+                .is_ok()
         })
     }
 
@@ -349,7 +377,7 @@ pub(crate) fn parse_chain(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, C
     pem::chain(file).map_err(|error| malformed("certificate", error))
 }
 
-/// The names and keys of all these certificates. [`roots_for`] has those that may vouch for a chain.
+/// The names and keys of all these certificates. [`Trusted`] decides which may vouch for a chain.
 pub(crate) fn roots_of(
     authorities: &[CertificateDer<'static>],
 ) -> Result<RootCertStore, CredentialError> {
@@ -395,42 +423,17 @@ pub(crate) fn check_key(
     }
 }
 
-/// Verifies the certificate as the other side will. Returns the time when that will begin to fail.
+/// Verifies the certificate as the other side will, and returns its end. The dates of the CAs are
+/// left to that side, because they count by what its own file has.
 fn verify(
     roots: &[CertificateDer<'static>],
     chain: &[CertificateDer<'static>],
     identity: &Identity,
 ) -> Result<SystemTime, CredentialError> {
-    let now = UnixTime::now();
-    verify_at(roots, chain, now).map_err(|error| verify_error(error, identity))?;
+    let verified = Trusted::Undated(roots).verify_now(chain);
+    verified.map_err(|error| verify_error(error, identity, unfit_issuer(chain, roots)))?;
     crate::chain::end(chain, Some(roots))
         .ok_or_else(|| malformed("certificate", "its dates cannot be read"))
-}
-
-/// Returns the intermediate CAs that lead to one of the trusted certificates.
-pub(crate) fn verify_at(
-    trusted: &[CertificateDer<'static>],
-    chain: &[CertificateDer<'static>],
-    time: UnixTime,
-) -> Result<Vec<CertificateDer<'static>>, webpki::Error> {
-    let (own, intermediates) = chain.split_first().ok_or(webpki::Error::UnknownIssuer)?;
-    let parsed = webpki::EndEntityCert::try_from(own)?;
-    let algorithms = provider().signature_verification_algorithms.all;
-    let usage = webpki::KeyUsage::client_auth();
-    let roots = roots_for(Some(own), trusted, Side::Client);
-    let path = parsed.verify_for_usage(
-        algorithms,
-        &roots.roots,
-        intermediates,
-        time,
-        usage,
-        None,
-        None,
-    )?;
-    Ok(path
-        .intermediate_certificates()
-        .map(|it| it.der().into_owned())
-        .collect())
 }
 
 /// What to do about a chain that OpenSSL may take, and the TLS library does not.
@@ -462,7 +465,11 @@ pub(crate) fn advice(error: &webpki::Error) -> Option<&'static str> {
     })
 }
 
-fn verify_error(error: webpki::Error, identity: &Identity) -> CredentialError {
+fn verify_error(
+    error: webpki::Error,
+    identity: &Identity,
+    unfit: Option<String>,
+) -> CredentialError {
     let identity = identity.clone();
     if let webpki::Error::CertExpired { not_after, .. } = error {
         return CredentialError::Expired {
@@ -478,7 +485,10 @@ fn verify_error(error: webpki::Error, identity: &Identity) -> CredentialError {
     }
     CredentialError::NotSignedByCa {
         identity,
-        reason: advice(&error).map_or_else(|| error.to_string(), str::to_owned),
+        reason: advice(&error)
+            .map(str::to_owned)
+            .or(unfit)
+            .unwrap_or_else(|| error.to_string()),
     }
 }
 
@@ -554,7 +564,7 @@ impl DenyList {
 /// are not a certificate.
 #[must_use]
 pub fn serial_of(certificate: &CertificateDer<'_>) -> Option<String> {
-    Some(hex(crate::chain::parsed(certificate)?.raw_serial()))
+    Some(hex(parsed(certificate)?.raw_serial()))
 }
 
 /// Whether a text is the serial number of a certificate, in any spelling of a deny list.

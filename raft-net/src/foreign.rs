@@ -7,7 +7,7 @@ use std::time::SystemTime;
 
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
-use rustls_pki_types::{CertificateDer, PrivateKeyDer};
+use rustls_pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 
 use self::rules::PortRules;
 use crate::access::{Access, check_permissions};
@@ -15,11 +15,12 @@ use crate::credentials::{
     CredentialError, Credentials, check_key, key_for, parse_authorities, parse_chain, provider,
     read, roots_of,
 };
+use crate::issuers::Trusted;
 use crate::tls::without_resumption;
+use crate::verifier::version_1::Version1;
 use crate::verifier::{Rules, Verifier};
 
 pub(crate) mod client;
-mod issuers;
 pub(crate) mod peers;
 pub(crate) mod revocation_lists;
 pub(crate) mod rules;
@@ -122,6 +123,19 @@ impl Foreign {
         &self.authorities
     }
 
+    /// Whether a client's chain is valid at this moment under one of these authorities.
+    #[must_use]
+    pub fn has_issued(&self, chain: &[CertificateDer<'static>]) -> bool {
+        match chain.first().and_then(|shown| Version1::of(shown)) {
+            Some(old) => {
+                self.rules.is_some() && old.verify(&self.authorities, UnixTime::now()).is_ok()
+            }
+            None => Trusted::Foreign(&self.authorities)
+                .verify_now(chain)
+                .is_ok(),
+        }
+    }
+
     /// The common name of a client at an exclusive port: the last one, as in Go.
     #[doc(hidden)]
     #[must_use]
@@ -175,13 +189,10 @@ impl Foreign {
         };
         let rules = Rules {
             allows_anonymous: !is_exclusive,
-            own_authorities: self.authorities.clone(),
+            foreign: self.authorities.clone(),
             takes_version_1: is_exclusive,
         };
-        Ok(Verifier::of_clients(
-            &[of_cluster, &self.authorities].concat(),
-            rules,
-        )?)
+        Ok(Verifier::new(of_cluster, rules)?)
     }
 }
 

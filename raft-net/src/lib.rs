@@ -125,6 +125,8 @@ pub use foreign::{client::ForeignClient, peers::PeerTls, rules::PortRules};
 pub use handshake::{Admission, AdmitAll, Hello, HelloError, Refusal};
 pub use identity::{ANY_NODE_NAME, ClusterId, Identity, IdentityError, node_dns_name};
 pub use impair::{Impairment, Path};
+#[doc(hidden)]
+pub use issuers::unfit::{unfit_authorities, unfit_issuer};
 pub use judge::Verdict;
 pub use options::{ClientOptions, EndpointOptions};
 pub use peer::{PeerAddress, PeerStats};

@@ -15,9 +15,9 @@ use rustls::client::Resumption;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::server::NoServerSessionStorage;
 use rustls::server::danger::ClientCertVerifier;
-use rustls_pki_types::{CertificateDer, PrivateKeyDer, TrustAnchor, UnixTime};
+use rustls_pki_types::{CertificateDer, PrivateKeyDer, TrustAnchor};
 
-use crate::credentials::{Credentials, provider, verify_at};
+use crate::credentials::{Credentials, provider};
 use crate::handshake::{Refusal, close_code};
 use crate::identity::{Identity, IdentityError};
 use crate::limits::{DIAL_INITIAL_RTT, STREAMS_PER_PEER};
@@ -82,8 +82,7 @@ impl Tls {
             parsed.any(|it| it.issuer() == root.subject.as_ref())
         };
         // Names first: every connection is checked at every reload, and signatures are slow.
-        self.retired.iter().any(has_issued)
-            && verify_at(self.credentials.authorities(), chain, UnixTime::now()).is_err()
+        self.retired.iter().any(has_issued) && !self.credentials.has_issued(chain)
     }
 
     /// Closes a connection whose authority was removed. This is no refusal: the other side may have
@@ -180,7 +179,7 @@ pub(crate) fn negotiated_alpn(connection: &quinn::Connection) -> Option<Vec<u8>>
 pub(crate) fn rustls_server(credentials: &Credentials) -> Result<rustls::ServerConfig, String> {
     let verifier: Arc<dyn ClientCertVerifier> = match &credentials.peers {
         Some(peers) => peers.clone(),
-        None => Verifier::of_clients(credentials.authorities(), Rules::default())?,
+        None => Verifier::new(credentials.authorities(), Rules::default())?,
     };
     server_with(credentials.for_quic(), verifier)
 }
@@ -195,7 +194,7 @@ pub(crate) fn rustls_server_for_anonymous(
     };
     server_with(
         (credentials.issued_chain(), credentials.key()),
-        Verifier::of_clients(credentials.authorities(), rules)?,
+        Verifier::new(credentials.authorities(), rules)?,
     )
 }
 
@@ -231,7 +230,7 @@ pub(crate) fn rustls_client(
     let (chain, key) = credentials.for_quic();
     let verifier: Arc<dyn ServerCertVerifier> = match &credentials.peers {
         Some(peers) => peers.clone(),
-        None => Verifier::of_servers(credentials.authorities(), Rules::default())?,
+        None => Verifier::new(credentials.authorities(), Rules::default())?,
     };
     let mut config = rustls::ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&rustls::version::TLS13])

@@ -3,9 +3,11 @@
 
 use rustls_pki_types::CertificateDer;
 
+use crate::chain::parsed;
 use crate::credentials::{CredentialError, Credentials, parse_authorities, provider, roots_of};
 use crate::identity::ClusterId;
-use crate::issuers::{Side, is_issuer};
+use crate::issuers::Side;
+use crate::issuers::rules::may_sign;
 use crate::pem_blocks;
 
 /// Why the trusted authorities stay as they are.
@@ -106,9 +108,10 @@ impl Credentials {
     }
 }
 
+/// The dates of the signer do not count: a node that was away repeats old changes.
 fn has_signed(authority: &CertificateDer<'_>, statement: &[u8], signature: &[u8]) -> bool {
     let mut algorithms = provider().signature_verification_algorithms.all.iter();
-    is_issuer(authority, Side::Client)
+    parsed(authority).is_some_and(|signer| may_sign(&signer, Side::Client))
         && webpki::EndEntityCert::try_from(authority).is_ok_and(|signer| {
             algorithms.any(|it| signer.verify_signature(*it, statement, signature).is_ok())
         })

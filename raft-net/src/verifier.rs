@@ -1,5 +1,4 @@
-//! Verifies the certificate in a handshake. It is webpki's check with [that of issuers](crate::issuers),
-//! and with the exceptions that a port for other people's programs needs.
+//! Puts [the verifier of chains](crate::issuers) into a handshake.
 
 pub(crate) mod explain;
 pub(crate) mod version_1;
@@ -7,74 +6,65 @@ pub(crate) mod version_1;
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{WebPkiServerVerifier, verify_server_name};
+use rustls::client::verify_server_name;
+use rustls::crypto::{verify_tls12_signature, verify_tls13_signature};
+use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore,
-    SignatureScheme,
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, SignatureScheme,
 };
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 
 use self::version_1::Version1;
 use crate::credentials::{provider, roots_of};
-use crate::issuers::{Side, roots_for};
+use crate::issuers::{Side, Trusted};
 
-/// What a verifier accepts beyond webpki. The default is nothing.
+/// What a verifier accepts beyond the clients and nodes of the cluster. The default is nothing.
 #[derive(Debug, Default)]
 pub(crate) struct Rules {
     /// A client without a certificate.
     pub(crate) allows_anonymous: bool,
-    /// These CA certificates, if their owners show them as their own. `openssl req -x509` makes such.
-    pub(crate) own_authorities: Arc<[CertificateDer<'static>]>,
-    /// A client's certificate of [version 1](version_1).
+    /// See [`Trusted::Foreign`].
+    pub(crate) foreign: Arc<[CertificateDer<'static>]>,
+    /// A client's certificate of [version 1](version_1), from a foreign CA.
     pub(crate) takes_version_1: bool,
 }
 
 #[derive(Debug)]
-pub(crate) struct Verifier<V: ?Sized> {
-    trusted: Vec<CertificateDer<'static>>,
-    /// For a certificate that is trusted itself.
-    under_all: Arc<V>,
-    /// For any other one. `None` if no trusted certificate may sign.
-    under_issuers: Option<Arc<V>>,
+pub(crate) struct Verifier {
+    /// See [`Trusted::Own`].
+    own: Vec<CertificateDer<'static>>,
+    /// The names of all trusted certificates, by which a client chooses its own.
+    subjects: Vec<DistinguishedName>,
     rules: Rules,
 }
 
-impl<V: ?Sized> Verifier<V> {
-    fn new<E: ToString>(
-        trusted: &[CertificateDer<'static>],
-        side: Side,
-        rules: Rules,
-        build: impl Fn(Arc<RootCertStore>) -> Result<Arc<V>, E>,
-    ) -> Result<Arc<Self>, String> {
-        let build = |roots: RootCertStore| build(roots.into()).map_err(|error| error.to_string());
-        let issuers = Some(roots_for(None, trusted, side)).filter(|roots| !roots.is_empty());
+impl Verifier {
+    pub(crate) fn new(own: &[CertificateDer<'static>], rules: Rules) -> Result<Arc<Self>, String> {
+        let roots = roots_of(&[own, &rules.foreign].concat()).map_err(|error| error.to_string())?;
         Ok(Arc::new(Verifier {
-            trusted: trusted.to_vec(),
-            under_all: build(roots_of(trusted).map_err(|error| error.to_string())?)?,
-            under_issuers: issuers.map(build).transpose()?,
+            own: own.to_vec(),
+            subjects: roots.subjects(),
             rules,
         }))
     }
 
-    fn strict_for(&self, shown: &CertificateDer<'_>) -> Result<&V, Error> {
-        if self.trusted.iter().any(|trusted| trusted[..] == shown[..]) {
-            return Ok(&self.under_all);
-        }
-        let issuers = self.under_issuers.as_deref();
-        issuers.ok_or_else(|| CertificateError::UnknownIssuer.into())
-    }
-}
-
-impl Verifier<dyn ClientCertVerifier> {
-    pub(crate) fn of_clients(
-        trusted: &[CertificateDer<'static>],
-        rules: Rules,
-    ) -> Result<Arc<Self>, String> {
-        Verifier::new(trusted, Side::Client, rules, |roots| {
-            WebPkiClientVerifier::builder_with_provider(roots, provider()).build()
-        })
+    fn verify(
+        &self,
+        shown: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        side: Side,
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        let under = |trusted: Trusted<'_>| trusted.verify(shown, intermediates, side, now);
+        let verdict = under(Trusted::Own(&self.own)).or_else(|fault| {
+            match under(Trusted::Foreign(&self.rules.foreign)) {
+                // The first fault may tell more.
+                Err(webpki::Error::UnknownIssuer) => Err(fault),
+                verdict => verdict,
+            }
+        });
+        verdict.map(drop).map_err(|fault| refusal(fault).into())
     }
 
     fn version_1<'a>(&self, shown: &'a CertificateDer<'_>) -> Option<Version1<'a>> {
@@ -82,25 +72,27 @@ impl Verifier<dyn ClientCertVerifier> {
     }
 }
 
-impl Verifier<WebPkiServerVerifier> {
-    pub(crate) fn of_servers(
-        trusted: &[CertificateDer<'static>],
-        rules: Rules,
-    ) -> Result<Arc<Self>, String> {
-        Verifier::new(trusted, Side::Server, rules, |roots| {
-            WebPkiServerVerifier::builder_with_provider(roots, provider()).build()
-        })
+/// A fault in the terms of rustls, which chooses the alert by them.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "other faults have no alert of their own"
+)]
+fn refusal(fault: webpki::Error) -> CertificateError {
+    use webpki::Error;
+    match fault {
+        Error::BadDer | Error::BadDerTime | Error::TrailingData(_) => CertificateError::BadEncoding,
+        Error::CertNotValidYet { time, not_before } => {
+            CertificateError::NotValidYetContext { time, not_before }
+        }
+        Error::CertExpired { time, not_after } => {
+            CertificateError::ExpiredContext { time, not_after }
+        }
+        Error::InvalidCertValidity => CertificateError::Expired,
+        Error::UnknownIssuer => CertificateError::UnknownIssuer,
+        Error::InvalidSignatureForPublicKey => CertificateError::BadSignature,
+        Error::RequiredEkuNotFoundContext(_) => CertificateError::InvalidPurpose,
+        other => CertificateError::Other(OtherError(Arc::new(other))),
     }
-}
-
-/// Whether a certificate was refused because it is a trusted CA. webpki checks the dates first. The
-/// purposes are not checked: its owner could sign a certificate for any.
-pub(crate) fn is_trusted_itself(
-    fault: Option<&webpki::Error>,
-    shown: &CertificateDer<'_>,
-    trusted: &[CertificateDer<'_>],
-) -> bool {
-    matches!(fault, Some(webpki::Error::CaUsedAsEndEntity)) && trusted.contains(shown)
 }
 
 pub(crate) fn cause(error: &Error) -> Option<&webpki::Error> {
@@ -110,13 +102,13 @@ pub(crate) fn cause(error: &Error) -> Option<&webpki::Error> {
     other.0.downcast_ref()
 }
 
-impl ClientCertVerifier for Verifier<dyn ClientCertVerifier> {
+impl ClientCertVerifier for Verifier {
     fn client_auth_mandatory(&self) -> bool {
         !self.rules.allows_anonymous
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.under_all.root_hint_subjects()
+        &self.subjects
     }
 
     fn verify_client_cert(
@@ -125,19 +117,11 @@ impl ClientCertVerifier for Verifier<dyn ClientCertVerifier> {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        if let Some(old) = self.version_1(shown) {
-            old.verify(&self.trusted, now)?;
-            return Ok(ClientCertVerified::assertion());
+        match self.version_1(shown) {
+            Some(old) => old.verify(&self.rules.foreign, now)?,
+            None => self.verify(shown, intermediates, Side::Client, now)?,
         }
-        match self
-            .strict_for(shown)?
-            .verify_client_cert(shown, intermediates, now)
-        {
-            Err(error) if is_trusted_itself(cause(&error), shown, &self.rules.own_authorities) => {
-                Ok(ClientCertVerified::assertion())
-            }
-            verdict => verdict,
-        }
+        Ok(ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -148,9 +132,7 @@ impl ClientCertVerifier for Verifier<dyn ClientCertVerifier> {
     ) -> Result<HandshakeSignatureValid, Error> {
         match self.version_1(shown) {
             Some(old) => old.verify_tls12_signature(message, signature),
-            None => self
-                .under_all
-                .verify_tls12_signature(message, shown, signature),
+            None => ServerCertVerifier::verify_tls12_signature(self, message, shown, signature),
         }
     }
 
@@ -162,36 +144,27 @@ impl ClientCertVerifier for Verifier<dyn ClientCertVerifier> {
     ) -> Result<HandshakeSignatureValid, Error> {
         match self.version_1(shown) {
             Some(old) => old.verify_tls13_signature(message, signature),
-            None => self
-                .under_all
-                .verify_tls13_signature(message, shown, signature),
+            None => ServerCertVerifier::verify_tls13_signature(self, message, shown, signature),
         }
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.under_all.supported_verify_schemes()
+        ServerCertVerifier::supported_verify_schemes(self)
     }
 }
 
-impl ServerCertVerifier for Verifier<WebPkiServerVerifier> {
+impl ServerCertVerifier for Verifier {
     fn verify_server_cert(
         &self,
         shown: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         name: &ServerName<'_>,
-        ocsp: &[u8],
+        _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        match self
-            .strict_for(shown)?
-            .verify_server_cert(shown, intermediates, name, ocsp, now)
-        {
-            Err(error) if is_trusted_itself(cause(&error), shown, &self.rules.own_authorities) => {
-                verify_server_name(&ParsedCertificate::try_from(shown)?, name)?;
-                Ok(ServerCertVerified::assertion())
-            }
-            verdict => verdict,
-        }
+        self.verify(shown, intermediates, Side::Server, now)?;
+        verify_server_name(&ParsedCertificate::try_from(shown)?, name)?;
+        Ok(ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -200,8 +173,8 @@ impl ServerCertVerifier for Verifier<WebPkiServerVerifier> {
         shown: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.under_all
-            .verify_tls12_signature(message, shown, signature)
+        let algorithms = provider().signature_verification_algorithms;
+        verify_tls12_signature(message, shown, signature, &algorithms)
     }
 
     fn verify_tls13_signature(
@@ -210,12 +183,13 @@ impl ServerCertVerifier for Verifier<WebPkiServerVerifier> {
         shown: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.under_all
-            .verify_tls13_signature(message, shown, signature)
+        let algorithms = provider().signature_verification_algorithms;
+        verify_tls13_signature(message, shown, signature, &algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.under_all.supported_verify_schemes()
+        let algorithms = provider().signature_verification_algorithms;
+        algorithms.supported_schemes()
     }
 }
 
@@ -245,11 +219,10 @@ mod tests {
                 .unwrap();
 
             let (name, now) = (ServerName::try_from("n1").unwrap(), UnixTime::now());
-            let clients = Verifier::of_clients(&trusted, Rules::default()).unwrap();
-            let servers = Verifier::of_servers(&trusted, Rules::default()).unwrap();
+            let verifier = Verifier::new(&trusted, Rules::default()).unwrap();
             let verdicts = (
-                clients.verify_client_cert(leaf.der(), &[], now).is_ok(),
-                servers
+                verifier.verify_client_cert(leaf.der(), &[], now).is_ok(),
+                verifier
                     .verify_server_cert(leaf.der(), &[], &name, &[], now)
                     .is_ok(),
             );

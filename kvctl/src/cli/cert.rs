@@ -35,7 +35,7 @@ pub(crate) enum CertVerb {
 /// `cert issue`
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Writes NAME.pem and NAME.key. With KVD_CLUSTER_SECRET_FILE, the shared secret signs, and NAME.pem has the CA too. Until kvctl auth enable, every client may read and write all keys. --prefix and --role need a running cluster, and add to the rights of all certificates with this name."
+    after_help = "Writes NAME.pem and NAME.key. With KVD_CLUSTER_SECRET_FILE, the shared secret signs, and NAME.pem has the CA too. A client that is no user may read and write all keys until kvctl auth enable; --prefix and --role make it a user. --prefix and --role need a running cluster, and add to the rights of all certificates with this name."
 )]
 pub(crate) struct IssueArgs {
     /// Name of the person or program.
@@ -147,7 +147,8 @@ pub(crate) struct RenewArgs {
 #[command(
     after_help = "Ends the replacement that cert renew --authority began. Each node gets a new \
         key, and trusts only the new CA. Clients that lack the new ca.pem or a certificate of the \
-        new CA are shut out."
+        new CA are shut out. The command names each valid certificate of the old CA whose client \
+        has not connected with a renewed one, and refuses while there is any."
 )]
 pub(crate) struct RetireArgs {
     /// Private keys of both CAs; by default ca.key beside the CA certificate.
@@ -156,6 +157,9 @@ pub(crate) struct RetireArgs {
     /// Leave the nodes their keys. Whoever has the bundle of a node keeps its key then.
     #[arg(long)]
     pub(crate) keep_keys: bool,
+    /// Go on although valid certificates of the old CA lose access.
+    #[arg(long)]
+    pub(crate) force: bool,
     /// Succeed if there is no CA to retire.
     #[arg(long)]
     pub(crate) if_exists: bool,

@@ -2,13 +2,14 @@
 
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use crate::config::Config;
+use crate::config::{Config, Trust};
 use crate::exit::{ExitCode, Failure};
+use crate::offline::issuer::MOUNTED;
 use kvd_api::cause::SystemError;
 use kvd_client::node_dir::{self, NodeDirError};
-use raft_net::{CredentialError, Credentials, Foreign};
+use raft_net::{CREDENTIAL_FILES, CredentialError, Credentials, Foreign, pem};
 
 /// Refuses a data directory that was given in place of a configuration.
 pub(crate) fn refuse_data_dir(given: &Path) -> Result<(), Failure> {
@@ -53,6 +54,52 @@ pub(crate) fn check_key_mode(config: &Config) -> Result<(), Failure> {
     let mut errors = of_node.into_iter().chain(of_etcd);
     let wide = errors.find(|error| matches!(error, CredentialError::WidePermissions { .. }));
     wide.map_or(Ok(()), |error| Err(error.into()))
+}
+
+/// One warning for each CA in the node's files that admits no client. Files that are missing or
+/// malformed pass, as in [`check_key_mode`].
+pub(crate) fn unfit_authorities(config: &Config) -> Vec<String> {
+    let own = own_files(config).map(|[ca, _]| (ca, true));
+    let of_etcd = config.etcd.as_ref().and_then(|etcd| etcd.client_ca.clone());
+    let mut warnings = Vec::new();
+    for (file, is_own) in own.into_iter().chain(of_etcd.map(|file| (file, false))) {
+        let found = match std::fs::read(&file) {
+            Ok(text) => {
+                raft_net::unfit_authorities(&pem::certificates(&text).unwrap_or_default(), is_own)
+            }
+            Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+            Err(error) => vec![format!("its CAs were not checked: {error}")],
+        };
+        warnings.extend(
+            found
+                .iter()
+                .map(|what| format!("{}: {what}", file.display())),
+        );
+    }
+    warnings
+}
+
+/// Refuses a node's certificate from a CA that does not count, as a start does.
+pub(crate) fn check_issuers(config: &Config) -> Result<(), Failure> {
+    let find = || {
+        let [ca, certificate] = own_files(config)?;
+        let trusted = pem::certificates(&std::fs::read(ca).ok()?).ok()?;
+        let chain = pem::chain(&std::fs::read(&certificate).ok()?).ok()?;
+        let what = raft_net::unfit_issuer(&chain, &trusted)?;
+        Some(Failure::new(ExitCode::Configuration, what).in_file(certificate))
+    };
+    let help = "the node would not start; have that CA signed again, or use another one";
+    find().map_or(Ok(()), |failure| Err(failure.with_help(help)))
+}
+
+/// The cluster's own CA file and the node's certificate, if the node has such files.
+fn own_files(config: &Config) -> Option<[PathBuf; 2]> {
+    let (dir, names) = match config.self_start.as_ref().map(|start| &start.trust) {
+        None => (&config.tls.dir, &CREDENTIAL_FILES[..]),
+        Some(Trust::Mounted(dir)) => (dir, &MOUNTED[..]),
+        Some(Trust::Secret(_) | Trust::Hosts(_) | Trust::Anybody) => return None,
+    };
+    Some([dir.join(names[0]), dir.join(names[1])])
 }
 
 /// Adds the owner of a file that the node may not use. A bind mount often belongs to root.

@@ -11,6 +11,7 @@ use kvd_api::control::Callers;
 use kvd_api::protocol::Refusal;
 use kvd_api::rights::Denials;
 use parking_lot::Mutex;
+use raft_net::pki::Validity;
 use raft_net::{CertificateDer, Endpoint, Foreign, Verdict};
 use tokio::sync::watch;
 
@@ -126,7 +127,7 @@ impl Gate {
                 return Verdict::Ended("stopping".to_owned());
             };
             match gate.enter(Proof::Certificate(chain)) {
-                Ok(visitor) => Verdict::ValidFor(visitor.time_to_recheck()),
+                Ok(visitor) => Verdict::ValidFor(gate.time_to_recheck(&visitor)),
                 Err(Invalid::Revoked(_)) => Verdict::Denied,
                 Err(_) if gate.foreign.borrow().has_revoked(chain) => Verdict::Denied,
                 Err(invalid) => Verdict::Ended(invalid.to_string()),
@@ -178,6 +179,8 @@ impl Gate {
             "it has expired, or an intermediate CA has"
         } else if !is_foreign && self.endpoint.is_retired(chain) {
             "its authority was retired"
+        } else if !is_foreign && self.endpoint.credentials().has_outlived_authority(chain) {
+            "its authority has expired"
         } else if *is_foreign && !self.foreign.borrow().has_issued(chain) {
             raft_net::NO_VALID_ISSUER
         } else if *is_foreign && !self.foreign.borrow().allows_host_of(&chain[0]) {
@@ -219,16 +222,26 @@ impl Gate {
             tokio::select! {
                 Ok(()) = reloads.changed() => {}
                 Ok(()) = foreign.changed() => {}
-                () = tokio::time::sleep(visitor.time_to_recheck()) => {}
+                () = tokio::time::sleep(self.time_to_recheck(visitor)) => {}
             }
         }
     }
-}
 
-impl Visitor {
-    fn time_to_recheck(&self) -> Duration {
-        let end = self.certificate.iter().map(|it| it.validity.not_after);
-        let left = end.map(|end| end.duration_since(SystemTime::now()).unwrap_or_default());
+    /// The time until the certificate ends, or a trusted CA begins or ends.
+    fn time_to_recheck(&self, visitor: &Visitor) -> Duration {
+        let (credentials, foreign) = (self.endpoint.credentials(), self.foreign.borrow());
+        let authorities = credentials
+            .authorities()
+            .iter()
+            .chain(foreign.authorities());
+        let dates = authorities
+            .flat_map(Validity::of)
+            .flat_map(|validity| [validity.not_before, validity.not_after]);
+        let own = visitor.certificate.iter().map(|own| own.validity.not_after);
+        // A certificate is valid during its last second, and may have been checked in that second.
+        let (now, margin) = (SystemTime::now(), Duration::from_secs(2));
+        let coming = own.chain(dates.filter(|date| *date + margin > now));
+        let left = coming.map(|date| date.duration_since(now).unwrap_or_default());
         left.fold(RECHECK_EVERY, Duration::min) + Duration::from_secs(1)
     }
 }

@@ -13,7 +13,7 @@ use crate::config::{Config, SelfStart, Trust};
 use crate::exit::{ExitCode, Failure};
 
 /// The names that Kubernetes gives to CA, certificate and key.
-const MOUNTED: [&str; 3] = ["ca.crt", "tls.crt", "tls.key"];
+pub(crate) const MOUNTED: [&str; 3] = ["ca.crt", "tls.crt", "tls.key"];
 
 const PLACEHOLDER: &str = "a line has characters outside hex and base64, so it may be a \
     placeholder or be in quotes; `openssl rand -hex 32` prints a secret";

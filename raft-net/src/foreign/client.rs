@@ -28,11 +28,10 @@ impl ForeignClient {
     pub fn new(trusted: &str, own: Option<(&str, &str)>) -> Result<ForeignClient, CredentialError> {
         let trusted = parse_authorities(trusted.as_bytes())?;
         let rules = Rules {
-            own_authorities: trusted.as_slice().into(),
+            foreign: trusted.into(),
             ..Rules::default()
         };
-        let verifier =
-            Verifier::of_servers(&trusted, rules).map_err(|error| malformed("CA", error))?;
+        let verifier = Verifier::new(&[], rules).map_err(|error| malformed("CA", error))?;
         let builder = ClientConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .map_err(|error| malformed("CA", error))?;

@@ -13,8 +13,9 @@ use super::facts::common_name_in;
 use super::hosts::{host_entry, host_of};
 use super::{Authority, CLOCK_SKEW, PkiError, Validity, authority_params, ia5};
 use crate::chain::system_time;
-use crate::credentials::{parse_authorities, roots_of, verify_at};
+use crate::credentials::{parse_authorities, roots_of};
 use crate::identity::Identity;
+use crate::issuers::{Side, Trusted};
 use crate::pem_blocks;
 
 /// The validity of a renewed certificate begins at most this part of its length before it is made.
@@ -161,8 +162,8 @@ impl Authority {
             .not_before
             .duration_since(SystemTime::UNIX_EPOCH);
         let first_moment = UnixTime::since_unix_epoch(since_epoch.unwrap_or_default());
-        let chain = [certificate.clone().into_owned()];
-        verify_at(&roots, &chain, first_moment)
+        Trusted::Undated(&roots)
+            .verify(certificate, &[], Side::Client, first_moment)
             .map(drop)
             .map_err(|error| foreign(error.to_string()))
     }

@@ -34,11 +34,10 @@ pub fn explain_handshake(error: &io::Error) -> String {
             CertificateError::UnsupportedSignatureAlgorithmContext { .. }
             | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. },
         ) => UNSUPPORTED_SIGNATURE.to_owned(),
-        Error::InvalidCertificate(CertificateError::InvalidPurposeContext { required, .. }) => {
-            format!(
-                "its chain is not for {required}, and anyExtendedKeyUsage does not count: sign it \
+        Error::InvalidCertificate(CertificateError::InvalidPurpose) => {
+            "its chain is not for this purpose, and anyExtendedKeyUsage does not count: sign it \
              again with extendedKeyUsage=clientAuth,serverAuth"
-            )
+                .to_owned()
         }
         Error::InvalidCertificate(CertificateError::UnknownIssuer) => {
             format!("{error}; {NO_VALID_ISSUER}")

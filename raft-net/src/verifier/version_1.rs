@@ -14,7 +14,7 @@ use x509_parser::prelude::{X509Certificate, X509Version};
 
 use crate::chain::parsed;
 use crate::credentials::provider;
-use crate::issuers::{Side, may_sign};
+use crate::issuers::{Side, Trusted};
 
 const NO_ISSUER: &str = "its certificate has X.509 version 1, so a trusted CA without name constraints \
      must have signed it directly, with SHA-256 or SHA-384 and a P-256, P-384, Ed25519 or RSA key: \
@@ -34,9 +34,11 @@ impl<'a> Version1<'a> {
     /// Checks the dates and the issuer.
     pub(crate) fn verify(
         &self,
-        trusted: &[CertificateDer<'_>],
+        foreign: &[CertificateDer<'static>],
         now: UnixTime,
     ) -> Result<(), Error> {
+        let shown = CertificateDer::from(self.0.as_raw());
+        let issuers = Trusted::Foreign(foreign).counting_for(&shown, Side::Client, now);
         let now = now.as_secs().cast_signed();
         if now < self.0.validity().not_before.timestamp() {
             return Err(CertificateError::NotValidYet.into());
@@ -44,8 +46,7 @@ impl<'a> Version1<'a> {
         if now > self.0.validity().not_after.timestamp() {
             return Err(CertificateError::Expired.into());
         }
-        let mut issuers = trusted.iter().filter_map(|der| parsed(der));
-        if issuers.any(|issuer| self.is_signed_by(&issuer)) {
+        if issuers.iter().any(|(_, issuer)| self.is_signed_by(issuer)) {
             Ok(())
         } else {
             Err(Error::General(NO_ISSUER.to_owned()))
@@ -56,7 +57,6 @@ impl<'a> Version1<'a> {
         let algorithms = provider().signature_verification_algorithms.all;
         let content = self.0.tbs_certificate.as_ref();
         issuer.subject().as_raw() == self.0.issuer().as_raw()
-            && may_sign(issuer, Side::Client)
             // Only webpki can check the constraints of a CA.
             && matches!(issuer.name_constraints(), Ok(None))
             && has_signed(issuer, algorithms, content, &self.0.signature_value.data)

@@ -134,7 +134,9 @@ impl Operator<'_> {
             self.follow(name);
         }
         if month.is_multiple_of(3) {
-            self.follow("replace-ca");
+            // The renewed file of `app` has not connected yet.
+            let forced = |line: &str| line.replace("cert retire", "cert retire --force");
+            self.type_in(commands_of_opening(&guide("replace-ca")), forced);
             self.compare_fingerprints();
         }
         if month % 3 == 2 {

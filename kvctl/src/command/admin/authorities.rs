@@ -132,10 +132,15 @@ impl Authorities {
 
     /// Renews the certificate of the newest authority for the same key. Returns the new `ca.pem`.
     pub(crate) fn renew_certificate(&mut self) -> Result<String, Fault> {
+        self.store_certificates(&self.renewed_pem()?)?;
+        Ok(self.ca_pem.clone())
+    }
+
+    /// That `ca.pem`, without storing it.
+    pub(crate) fn renewed_pem(&self) -> Result<String, Fault> {
         let renewed = self.newest().renewed(AUTHORITY_DAYS)?;
         let all = pem_blocks(&self.ca_pem).concat();
-        self.store_certificates(&all.replace(&self.newest().own_pem(), &renewed.own_pem()))?;
-        Ok(self.ca_pem.clone())
+        Ok(all.replace(&self.newest().own_pem(), &renewed.own_pem()))
     }
 
     /// Creates the next authority, or loads the one of an interrupted replacement. It stays in a
@@ -189,7 +194,7 @@ impl Authorities {
         Ok(retired)
     }
 
-    fn store_certificates(&mut self, pem: &str) -> Result<(), Fault> {
+    pub(crate) fn store_certificates(&mut self, pem: &str) -> Result<(), Fault> {
         let stored = durable_file::update(&self.ca_file, pem.as_bytes(), 0o644);
         stored.map_err(|error| failed(&self.ca_file, &error))?;
         *self = Authorities::load(

@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use kvd_api::wording::counted;
-use raft_net::pki::Validity;
+use raft_net::pki::{CertificateFacts, Validity};
 use raft_net::{CertificateDer, Credentials, Foreign};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -70,7 +70,7 @@ pub(crate) fn mounted_warnings(credentials: &Credentials, now: SystemTime) -> Ve
         .collect()
 }
 
-/// The warnings about `etcd.cert` and `etcd.client_crl`, which kvd cannot renew.
+/// The warnings about `etcd.cert`, `etcd.client_ca` and `etcd.client_crl`, which kvd cannot renew.
 pub(crate) fn foreign_warnings(foreign: &Foreign, now: SystemTime) -> Vec<String> {
     let own = foreign
         .certificate()
@@ -85,7 +85,16 @@ pub(crate) fn foreign_warnings(foreign: &Foreign, now: SystemTime) -> Vec<String
             "the list of {issuer:?} in etcd.client_crl expired {late} ago, and may lack revocations"
         ))
     });
-    own.into_iter().chain(outdated).collect()
+    // A bundle may keep CAs that ended long ago, and that nobody needs.
+    let ending = foreign.authorities().iter().find_map(|authority| {
+        let facts = CertificateFacts::of(authority).ok()?;
+        let when = end(facts.validity, now).filter(|_| facts.validity.not_after >= now)?;
+        let name = facts.common_name;
+        Some(format!(
+            "the CA {name:?} in etcd.client_ca {when}, and its clients lose access then"
+        ))
+    });
+    own.into_iter().chain(ending).chain(outdated).collect()
 }
 
 /// As [`end`], for a certificate whose chain ends at `not_after`.

@@ -1,6 +1,7 @@
 //! Replaces the authority of a running cluster.
 
 mod copies;
+mod expired;
 mod joining;
 mod keys;
 mod statements;
@@ -87,17 +88,70 @@ fn both_authorities_are_valid_until_the_old_one_is_retired() {
     cluster.kvctl_line("cert renew --file moved.pem").ok();
     cluster.add_node("n3", &["add"]);
     cluster.wait_converged();
-    cluster.kvctl_line("cert retire --dry-run").ok();
+    cluster.kvctl_line("cert retire --dry-run --force").ok();
     assert_eq!(codes(&cluster, "forgotten", "old.pem"), [0; 3]);
     assert_eq!(codes(&cluster, "moved", "both.pem"), [0; 3]);
 
-    cluster.kvctl_line("cert retire").ok();
+    cluster.kvctl_line("cert retire --force").ok();
     assert_eq!(codes(&cluster, "forgotten", "both.pem"), [6; 3]);
     assert_eq!(codes(&cluster, "moved", "both.pem"), [0; 3]);
     assert!(!cluster.secret("ca.key").contains(&old_key));
     cluster.nodes.iter_mut().for_each(|node| node.kill());
     cluster.start_all();
     cluster.kvctl_line("health --wait 60s --require-all").ok();
+}
+
+#[test]
+fn retirement_names_each_certificate_of_the_old_authority_and_needs_force() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let run = |line: &str| cluster.kvctl_line(line).ok();
+    let connect = |name| assert_eq!(codes(&cluster, name, "secrets/ca.pem"), [0]);
+    let facts = |file: &str| {
+        let pem = fs::read(cluster.home().join(file)).expect("kvctl wrote it");
+        CertificateFacts::of_pem(&pem)
+            .expect("a certificate")
+            .remove(0)
+    };
+    // `twin` is a second holder of the name `moved`.
+    run("cert issue moved");
+    for kind in ["pem", "key"] {
+        let file = |name| cluster.home().join(format!("{name}.{kind}"));
+        fs::rename(file("moved"), file("twin")).expect("kvctl wrote it");
+    }
+    for name in ["moved", "silent", "seen", "undelivered", "revoked"] {
+        run(&format!("cert issue {name}"));
+    }
+    run("cert revoke revoked --force");
+    connect("seen");
+    let expected =
+        ["twin", "silent", "seen", "undelivered"].map(|name| facts(&format!("{name}.pem")));
+
+    run("cert renew --authority");
+    let second = || std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
+    let replaced = second();
+    kvd_tests::eventually("a later date", || second() > replaced);
+    run("cert renew --file moved.pem");
+    run("cert renew --file undelivered.pem");
+    run("cert issue late");
+    connect("moved");
+    for line in ["cert retire --dry-run", "cert retire"] {
+        let told = cluster.kvctl_line(line).expect_code(1).stderr;
+        let listed = told
+            .lines()
+            .find(|line| line.contains("lose access"))
+            .expect(&told);
+        for old in &expected {
+            assert!(
+                listed.contains(&format!("{} ({})", old.name, old.serial)),
+                "{told}"
+            );
+        }
+        assert_eq!(listed.matches('(').count(), expected.len(), "{told}");
+    }
+    connect("silent");
+    run("cert retire --force");
+    assert_eq!(codes(&cluster, "silent", "secrets/ca.pem"), [6]);
+    connect("late");
 }
 
 #[test]

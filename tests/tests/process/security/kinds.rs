@@ -1,5 +1,6 @@
 //! Runs the same tests on each kind of cluster.
 
+mod chains;
 mod common;
 mod company;
 mod etcd_port;

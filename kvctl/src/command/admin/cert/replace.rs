@@ -4,11 +4,14 @@
 //! Each step is complete on all nodes before the next begins, and may be repeated. So any two nodes
 //! trust each other wherever a command is interrupted. See `docs/dev/design/016`.
 
+use std::time::{Duration, SystemTime};
+
 use kvd_api::control::TrustChange;
 use kvd_api::rights::RightsChange;
 use kvd_client::client::{Client, ClusterStatus, NodeError, NodeReport, Reachability};
-use raft_net::pki::Authority;
+use raft_net::pki::{Authority, Validity, read_certificate};
 
+use super::renew::Signer;
 use crate::command::admin::authorities::Authorities;
 use crate::command::nodes::{chosen, fault_of};
 use crate::fault::Fault;
@@ -31,6 +34,7 @@ pub(super) async fn introduce(
         .partition(|(_, node)| is_awaited(node, status));
     check_all_answer(&members, status)?;
     let new = authorities.successor(&client.connect().await?.cluster_name)?;
+    extend_if_expired(authorities, client, &members, printer).await?;
     let change = trusting(&new, authorities.newest())?;
     if let Err(why) = note(client, vec![RightsChange::NoteTrust(change.clone())]).await {
         // Without the note they would never learn of the new authority.
@@ -39,6 +43,36 @@ pub(super) async fn introduce(
     }
     tell_all(&change, client, &members).await.map_err(again)?;
     authorities.adopt(&new)
+}
+
+/// Beside a new authority, an expired one would admit nobody, not even this user. So the nodes first
+/// get a renewed certificate of it. It is stored last, so that an interrupted run is repeated.
+async fn extend_if_expired(
+    authorities: &mut Authorities,
+    client: &Client,
+    members: &Members<'_>,
+    printer: &Printer,
+) -> Result<(), Fault> {
+    let old = read_certificate(&authorities.newest().own_pem())?;
+    // It must not expire during the command either, by the clock of any node.
+    if Validity::of(&old)?.not_after > SystemTime::now() + Duration::from_secs(3_600) {
+        return Ok(());
+    }
+    let renewed = authorities.renewed_pem().map_err(|fault| {
+        fault
+            .with_known("the clients of an expired CA would lose access beside a new one")
+            .with_help("sign the CA again for the same key, and put it into each ca.pem")
+    })?;
+    let mut signer = Signer::of(authorities.newest());
+    signer.renewed_ca = Some(renewed.clone());
+    for (_, node) in members {
+        signer
+            .renew_node(client, node)
+            .await
+            .report(printer)
+            .map_err(again)?;
+    }
+    authorities.store_certificates(&renewed)
 }
 
 pub(super) fn next_steps(authorities: &Authorities) -> String {

@@ -4,6 +4,7 @@
 //! node drops all others in one step, and the result is read back. See `docs/dev/design/016`.
 
 use std::collections::BTreeSet;
+use std::time::SystemTime;
 
 use kvd_api::control::TrustChange;
 use kvd_api::health::TrustedAuthority;
@@ -12,8 +13,8 @@ use kvd_api::rights::{CHANGES_MAX, RightsChange};
 use kvd_client::client::{
     CertificateFiles, Client, ClusterHealth, ClusterStatus, NodeError, NodeReport, Reachability,
 };
+use raft_net::Credentials;
 use raft_net::pki::{CertificateFacts, Validity, read_certificate};
-use raft_net::{Credentials, serial_of};
 
 use super::announce;
 use super::denials::newest_table;
@@ -30,8 +31,9 @@ use crate::command::rights::table;
 use crate::command::trust::Trust;
 use crate::connect::{Session, certificate_files, credential_fault};
 use crate::document::access::AuthoritiesRetired;
+use crate::escape::printable;
 use crate::fault::Fault;
-use crate::output::{Printer, Sentence};
+use crate::output::Sentence;
 
 /// How long before its signing a certificate begins.
 const BACKDATED_MS: u64 = 3_600_000;
@@ -73,7 +75,7 @@ pub(super) async fn run(
     check_etcd_ports(&authorities, &old, &cluster)
         .map_err(|it| it.with_known("nothing was changed"))?;
     let nodes: Vec<String> = members.iter().map(|(name, _)| name.to_string()).collect();
-    note_losers(&client, &cluster.status, &authorities, &session.printer).await?;
+    check_losers(&client, &cluster.status, &authorities, session, args.force).await?;
     if !args.dry_run {
         name_cluster(&client, &session.printer, "retiring the old CA").await?;
         confirm(&question(&nodes), global)?;
@@ -155,36 +157,84 @@ fn check_etcd_ports(
         .with_help(help))
 }
 
-/// Names the clients whose last connection had a certificate of an old authority.
-async fn note_losers(
+/// Names the valid certificates of old authorities whose clients have not connected with a
+/// successor, and refuses for them unless `is_forced`.
+async fn check_losers(
     client: &Client,
     status: &ClusterStatus,
     authorities: &Authorities,
-    printer: &Printer,
+    session: &Session,
+    is_forced: bool,
 ) -> Result<(), Fault> {
-    let new = serial_of(&read_certificate(&authorities.newest().own_pem())?);
+    let printer = &session.printer;
+    let new = CertificateFacts::of(&read_certificate(&authorities.newest().own_pem())?)?;
     let known = Known::ask(&newest_table(client, status, printer).await, client, status).await;
-    let (renewed, old): (Vec<_>, Vec<_>) = known
-        .valid()
-        .filter(|it| it.authority.is_some())
-        .partition(|it| it.authority == new);
-    let is_replaced = |old: &Certificate| {
-        renewed
-            .iter()
-            .any(|it| it.name == old.name && it.last_seen_ms > old.last_seen_ms)
-    };
-    let names = BTreeSet::from_iter(
-        old.into_iter()
-            .filter(|it| !is_replaced(it))
-            .map(|it| it.name.as_str()),
-    );
-    if !names.is_empty() {
-        printer.note(format_args!(
-            "warning: these clients still use the old CA, and lose access: {}",
-            Vec::from_iter(names).join(", ")
-        ));
+    known.note_gaps(printer);
+    let user = session
+        .options
+        .credentials
+        .as_ref()
+        .map(|own| own.identity().name());
+    let losers = losers(&known, &new, user);
+    if losers.is_empty() {
+        return Ok(());
     }
-    Ok(())
+    let listed: Vec<String> = losers
+        .iter()
+        .map(|old| format!("{} ({})", printable(old.name.as_bytes()), old.serial))
+        .collect();
+    let what = format!(
+        "these certificates of the old CA lose access: {}",
+        listed.join(", ")
+    );
+    if is_forced {
+        printer.note(format_args!("warning: {what}"));
+        return Ok(());
+    }
+    Err(Fault::no(what).with_known("nothing was changed").with_help(
+        "renew each with kvctl cert renew --file FILE, and let its client connect with that file; \
+         or shut them out with --force",
+    ))
+}
+
+fn losers<'a>(
+    known: &'a Known,
+    new: &CertificateFacts,
+    user: Option<&str>,
+) -> Vec<&'a Certificate> {
+    let is_old = |certificate: &Certificate| match (&certificate.authority, certificate.is_refused)
+    {
+        (Some(serial), _) => *serial != new.serial,
+        // A node has seen it under `etcd.client_ca`.
+        (None, Some(_)) => false,
+        // The table does not have the issuer. In the second in which the CA was made, both signed.
+        (None, None) => since(certificate).is_none_or(|since| since <= new.validity.not_before),
+    };
+    let renewed: Vec<_> = known
+        .all()
+        .filter(|certificate| certificate.authority.as_ref() == Some(&new.serial))
+        .collect();
+    // Two holders of one name have different keys. This command renews the user's own certificate.
+    let is_replaced = |old: &Certificate| {
+        user == Some(old.name.as_str())
+            || renewed.iter().any(|successor| {
+                successor.name == old.name
+                    && successor.key_entry() == old.key_entry()
+                    && successor.last_seen_ms > old.last_seen_ms
+            })
+    };
+    known
+        .valid()
+        .filter(|old| is_old(old) && !is_replaced(old))
+        .collect()
+}
+
+/// When the validity of a certificate begins, as far as that is known.
+fn since(certificate: &Certificate) -> Option<SystemTime> {
+    let stamp = certificate.issued.as_ref();
+    let signed_ms = stamp.and_then(|stamp| stamp.at_ms?.checked_sub(BACKDATED_MS));
+    let since_ms = certificate.key.map(|key| u64::from(key.since_s) * 1_000);
+    since_ms.or(signed_ms).map(time)
 }
 
 fn question(nodes: &[String]) -> String {
@@ -287,16 +337,8 @@ impl Retirement<'_> {
         let new = CertificateFacts::of(&read_certificate(&self.authorities.newest().own_pem())?)?;
         let rights = table::read(self.client, Consistency::Linearizable).await?;
         let known = Known::of(&rights);
-        let (old, later): (Vec<_>, Vec<_>) = known.all().partition(|it| {
-            let signed_ms = it
-                .issued
-                .as_ref()
-                .and_then(|stamp| stamp.at_ms?.checked_sub(BACKDATED_MS));
-            let since_ms = it
-                .key
-                .map(|key| u64::from(key.since_s) * 1_000)
-                .or(signed_ms);
-            since_ms.is_some_and(|ms| time(ms) < new.validity.not_before)
+        let (old, later): (Vec<_>, Vec<_>) = known.all().partition(|certificate| {
+            since(certificate).is_some_and(|since| since < new.validity.not_before)
         });
         // An old serial number must still be able to revoke a key that lives on.
         let living = BTreeSet::from_iter(later.iter().filter_map(|it| it.key_entry()));

@@ -12,6 +12,7 @@ pub(super) struct Ca {
     /// Its own serial number.
     pub(super) serial: u64,
     pub(super) next_serial: Cell<u64>,
+    name: String,
     issuer: Issuer<'static, KeyPair>,
 }
 
@@ -56,8 +57,16 @@ impl Ca {
             pem: signed.expect("a CA").pem(),
             serial,
             next_serial: Cell::new(serial << 8),
+            name: name.to_owned(),
             issuer: Issuer::new(params, key),
         }
+    }
+
+    /// A root with the same name and key, and without any fault.
+    pub(super) fn plain_pem(&self) -> String {
+        let mut params = params(&self.name, self.serial, in_days(99));
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.self_signed(self.issuer.key()).expect("a CA").pem()
     }
 
     fn take_serial(&self) -> u64 {

@@ -100,9 +100,9 @@ fn ca_is_not_retired_while_the_etcd_port_trusts_it() {
     assert_has(&site.fails(1, "kvctl cert retire"), "etcd.client_ca of n1");
     site.write("clients", &site.root.pem);
     eventually("the node to drop it", || {
-        site.run("kvctl cert retire --dry-run").code == 0
+        site.run("kvctl cert retire --dry-run --force").code == 0
     });
-    site.ok("kvctl cert retire");
+    site.ok("kvctl cert retire --force");
     assert_eq!(site.ways_in("app"), NO_WAY);
 }
 

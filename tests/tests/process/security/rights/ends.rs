@@ -187,9 +187,8 @@ impl End {
             }
             End::RetiredCa => {
                 site.run("cert renew --authority");
-                let notes = site.run("cert retire --dry-run").stderr;
-                assert!(notes.contains(&format!("lose access: {name}\n")), "{notes}");
-                site.run("cert retire");
+                let notes = site.run("cert retire --force").stderr;
+                assert!(notes.contains(&format!(" {name} (")), "{notes}");
             }
             End::NewPassword => site.set_password(name),
             End::ClosedHttp => drop(site.run("auth http close")),

@@ -20,7 +20,7 @@ pub(in crate::command::admin::cert) struct Signer<'a> {
     for_clients: &'a Authority,
     days: Option<u32>,
     /// The CA certificate was renewed, so the nodes need this new `ca.pem` too.
-    pub(super) renewed_ca: Option<String>,
+    pub(in crate::command::admin::cert) renewed_ca: Option<String>,
     /// The hosts that the user wants in the certificates of nodes.
     pub(super) extras: Extras,
     /// Each node gets a new key, not only one that has an Ed25519 key.

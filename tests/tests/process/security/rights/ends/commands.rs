@@ -255,7 +255,7 @@ fn clients_of_a_retired_ca_are_neither_administrators_nor_warned_of() {
     assert_says(&site.run("user show admin"), "administrator's certificate");
     eventually("a later date", || second() > issued);
     site.run("cert renew --authority");
-    site.run("cert retire");
+    site.run("cert retire --force");
     assert!(!site.run("auth admins").text().contains("\tops\t"));
     eventually("no warning", || {
         !site.run("health").text().contains("client ops")
