@@ -7,22 +7,22 @@ use clap::{Args, Subcommand};
 /// The subcommands of `auth`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum AuthVerb {
-    /// Let each client use only the keys of its roles.
+    /// Give no keys to clients that are no user.
     #[command(
-        after_help = "Administrators' certificates and the admin socket keep all rights. Clients that are no user, and callers without a certificate or a token, may then only see the status."
+        after_help = "Users are held to their roles with auth on or off, except under etcd's flags. Administrators' certificates and the admin socket keep all rights. Clients that are no user, and callers without a certificate or a token, may then only see the status."
     )]
     Enable {
         /// Change nothing; print who would lose access.
         #[arg(long)]
         dry_run: bool,
     },
-    /// Let every client read and write all keys; users and roles are kept.
+    /// Give all keys to clients that are no user; users keep their roles.
     Disable {
         /// Change nothing; print what would change.
         #[arg(long)]
         dry_run: bool,
     },
-    /// Show whether users and roles count.
+    /// Show whether auth is on, and plain HTTP closed.
     Status,
     /// List everybody who may do everything.
     #[command(after_help = "It ends with code 1 if a node could not be asked.")]

@@ -149,7 +149,7 @@ pub(crate) struct Permission {
 pub(crate) struct ClientRights {
     /// Auth is enabled.
     pub(crate) enabled: bool,
-    /// `everything` for an administrator, `all-keys` while auth is disabled, `roles` if the
+    /// `everything` for an administrator, `all-keys` for who is no user while auth is disabled, `roles` if the
     /// permissions decide, or `status` if it may use no key.
     pub(crate) access: &'static str,
     /// It is a user of the cluster.

@@ -77,8 +77,8 @@ pub(crate) enum Command {
         /// A further DNS name or IP address for the certificate of a node, or of every node.
         #[arg(long, value_name = "[NODE=]HOST")]
         host: Vec<FurtherHost>,
-        /// Serve only probes, status and metrics over plain HTTP without a login; default: as in the
-        /// backup.
+        /// Serve only probes, status and metrics over plain HTTP without a login; default: as an
+        /// administrator has decided in the backup, or else closed if a node is beyond loopback.
         #[arg(long)]
         close_http: bool,
     },

@@ -102,6 +102,13 @@ pub(crate) fn run_with(
         "rights",
         &kept_rights::summary(first.store().rights().table()),
     );
+    let decision = first.store().rights().table().closes_http();
+    if decision.unwrap_or(cluster.extras().closes_http()) {
+        line(
+            "plain HTTP",
+            "gives no keys; kvctl auth http open changes that",
+        );
+    }
     line("warning", kept_rights::REPEAT);
     for (node, http) in moved {
         line(

@@ -85,7 +85,7 @@ impl FirstState {
         let since = now.duration_since(UNIX_EPOCH).unwrap_or_default();
         let now_us = u64::try_from(since.as_micros()).unwrap_or(u64::MAX);
         let mut first = old.into_first_state(now_us);
-        // Otherwise the users would have all keys until the last founder has started.
+        // Otherwise the users would have all keys in local reads, until the cluster has formed.
         first.begin_version_10(true);
         FirstState(first)
     }

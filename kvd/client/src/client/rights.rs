@@ -58,11 +58,23 @@ impl Client {
             Err(ClientError::Refused(refusal)) if refusal.is_for_version() => None,
             Err(error) => return Err(error),
         };
+        table.holds_users = self.holds_users().await?;
         Ok(*table)
     }
 
-    /// Reads the table of rights on one node. After a linearizable read, that node has applied all
-    /// changes that were acknowledged before.
+    /// See [`RightsTable::holds_users`].
+    async fn holds_users(&self) -> Result<bool, ClientError> {
+        match self.request(Call::Other(Request::HoldsUsers)).await {
+            Ok(Response::HoldsUsers(holds_users)) => Ok(holds_users),
+            Ok(_) => Err(unexpected()),
+            // The rule begins only when no member is this old.
+            Err(ClientError::Refused(refusal)) if refusal.is_for_version() => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Reads the table of rights on one node, without [`RightsTable::holds_users`]. After a
+    /// linearizable read, that node has applied all changes that were acknowledged before.
     ///
     /// # Errors
     /// See [`NodeError`].
@@ -170,9 +182,10 @@ impl Client {
             consistency,
             timeout_ms,
         });
-        let Response::OwnRights(rights) = self.request(call).await? else {
+        let Response::OwnRights(mut rights) = self.request(call).await? else {
             return Err(unexpected());
         };
+        rights.holds_users = self.holds_users().await?;
         Ok(*rights)
     }
 }

@@ -1,12 +1,16 @@
 //! What a cluster writes beside a member of a release. `tests/testdata/next-command.patch`
 //! runs these tests in a program that knows one more version.
 
+use kvd_api::command::Command;
 use kvd_api::feature::Feature;
 use kvd_api::nested::NestedTxn;
+use kvd_api::profile::Profile;
 use kvd_api::protocol::Refusal;
+use kvd_api::rights::{RightsChange, RightsTable};
 use kvd_core::driver::Note;
 use kvd_store::{SnapshotContext, SnapshotWriter};
 
+use crate::freeing::run_as_admin;
 use crate::history::{cluster, cluster_with_older_n3, set};
 use crate::make::{peer_up_with, present_peer_up};
 use crate::members::{add, ids, promote};
@@ -102,9 +106,56 @@ fn version_begins_once_and_before_the_first_write_after_the_last_upgrade() {
     world.handle(1, present_peer_up(3));
     set(&mut world, "a", "4");
     set(&mut world, "a", "5");
-    assert!(world.node(3).driver.store().has_begun_version_9());
+    assert!(world.node(3).driver.store().has_begun_version_10());
     assert_eq!(world.node(1).driver.last_index().0, last.0 + 6);
-    assert_eq!(snapshot_version(&world), 8);
+    assert_eq!(snapshot_version(&world), 9);
+}
+
+/// Makes changes of the rights beside a member of 0.1.4, and returns the table on n2 before and after
+/// that member's upgrade. No client writes meanwhile.
+fn around_upgrade(note: fn() -> Note, changes: Vec<RightsChange>) -> [RightsTable; 2] {
+    let mut world = cluster_with_older_n3(Feature::VERSION_9);
+    world.handle(1, Note::TimeOfDay(1_800_000_000_000).into());
+    world.handle(1, note().into());
+    let request = run_as_admin(&mut world, Command::Rights(changes));
+    assert!(world.written(request).succeeded);
+    let table = |world: &mut World| {
+        world.run(ET);
+        world.node(2).driver.store().rights().table().clone()
+    };
+    let before = table(&mut world);
+    world.handle(1, present_peer_up(3));
+    [before, table(&mut world)]
+}
+
+#[test]
+fn end_of_the_upgrade_closes_http_beyond_loopback_unless_it_was_opened() {
+    let decisions =
+        |note, change| around_upgrade(note, vec![change]).map(|table| table.closes_http());
+    let (servers, trial): (fn() -> Note, fn() -> Note) = (
+        || Note::BeyondLoopback(true),
+        || Note::BeyondLoopback(false),
+    );
+    assert_eq!(
+        decisions(servers, RightsChange::Disable),
+        [None, Some(true)]
+    );
+    assert_eq!(decisions(trial, RightsChange::Disable), [None, None]);
+    let open = RightsChange::PlainHttp { is_closed: false };
+    assert_eq!(decisions(servers, open), [Some(false); 2]);
+}
+
+#[test]
+fn end_of_the_upgrade_holds_users_except_under_the_flags_of_etcd() {
+    let holds_users = |note| {
+        let user = RightsChange::EnsureUser { user: "app".into() };
+        around_upgrade(note, vec![user]).map(|table| table.holds_users)
+    };
+    assert_eq!(
+        holds_users(|| Note::Profile(&Profile::NATIVE)),
+        [false, true]
+    );
+    assert_eq!(holds_users(|| Note::Profile(&Profile::AS_ETCD)), [false; 2]);
 }
 
 #[test]

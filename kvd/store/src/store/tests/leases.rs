@@ -94,6 +94,29 @@ fn write_with_a_fence_fails_once_the_lock_is_gone() {
 }
 
 #[test]
+fn fence_counts_only_with_the_lease_of_its_key_from_version_10_on() {
+    let mut cluster = Cluster::new();
+    cluster.start_history();
+    let [own, other] = [(); 2].map(|()| grant(&mut cluster, 60_000));
+    let key: &str = format!("lock/{own:x}").leak();
+    let fence = cluster.run(Transaction::step(leased(key, own))).revision;
+    let is_held = |cluster: &mut Cluster| {
+        let check = Transaction::new(vec![Condition::Held { fence }], Vec::new(), Vec::new());
+        cluster.run(check).succeeded
+    };
+    cluster.run(Transaction::step(leased(key, other)));
+    assert!(is_held(&mut cluster), "an old log keeps its results");
+
+    done(cluster.send(&Write::internal(Command::BeginVersion10 {
+        holds_users: false,
+    })));
+    cluster.restart();
+    assert!(!is_held(&mut cluster));
+    cluster.run(Transaction::step(leased(key, own)));
+    assert!(is_held(&mut cluster));
+}
+
+#[test]
 fn clients_neither_end_leases_for_the_cluster_nor_drop_history() {
     let mut cluster = Cluster::new();
     cluster.start_history();

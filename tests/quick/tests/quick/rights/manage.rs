@@ -114,10 +114,9 @@ fn enabling_names_who_loses_access_and_dangerous_commands_ask() {
         terminal.end().0
     };
     assert_eq!(answer("auth enable", "n\r"), 1);
-    assert!(
-        app.run("whoami")
-            .ok()
-            .starts_with("app\tclient\tall-keys\n")
+    assert_eq!(
+        Owner(&cluster, "stray").run("whoami").ok(),
+        "stray\tclient\tall-keys\n"
     );
     assert_eq!(answer("auth enable", "y\r"), 0);
     for line in ["auth disable", "user remove app", "role remove app"] {

@@ -90,6 +90,32 @@ fn root_without_auth_and_closed_http_begin_with_the_guard() {
 }
 
 #[test]
+fn users_are_held_to_their_roles_without_auth_from_version_10_on() {
+    for holds_users in [true, false] {
+        let mut cluster = Cluster::with_app();
+        cluster.guard();
+        cluster.manage([
+            RightsChange::Disable,
+            user("monitor"),
+            user("job"),
+            give("job", "root"),
+        ]);
+        let clients = ["app", "monitor", "job", "stranger"].map(|name| holder(name, "a1", 1, 0));
+        assert_eq!(cluster.writers(clients.clone()), [true; 4]);
+
+        done(cluster.send(&Write::internal(Command::BeginVersion10 { holds_users })));
+        let expected = [!holds_users, !holds_users, true, true];
+        assert_eq!(cluster.writers(clients.clone()), expected);
+        assert!(cluster.serves(&clients[0], put("app/k", "v")));
+
+        // A leader with the other profile changes nothing.
+        let holds_users = !holds_users;
+        done(cluster.send(&Write::internal(Command::BeginVersion10 { holds_users })));
+        assert_eq!(cluster.writers(clients), expected);
+    }
+}
+
+#[test]
 fn author_is_kept_in_snapshots_and_costs_at_most_eight_bytes() {
     let mut cluster = Cluster::new();
     let fill = |cluster: &mut Cluster| {

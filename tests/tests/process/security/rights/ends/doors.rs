@@ -24,7 +24,11 @@ fn found(page: &str) -> Cluster {
         std::fs::remove_dir_all(&node.dir).expect("the test owns it");
     }
     std::fs::remove_dir_all(cluster.secrets()).expect("the test owns it");
-    let line = format!("init test {line} --dir {}", cluster.secrets().display());
+    // On servers that is the default.
+    let line = format!(
+        "init test {line} --close-http --dir {}",
+        cluster.secrets().display()
+    );
     cluster.kvctl(&Vec::from_iter(line.split_whitespace())).ok();
     for node in &cluster.nodes {
         cluster.join(node).ok();
@@ -120,18 +124,18 @@ fn cluster_on_servers_is_closed_with_its_later_members_until_it_is_opened() {
 }
 
 #[test]
-fn init_names_an_open_door_only_on_servers() {
+fn init_says_that_it_closes_plain_http_on_servers() {
     let cluster = Cluster::builder().nodes(1).not_started().build();
-    for (words, warns) in [
+    for (words, closes) in [
         ("a n1=10.0.0.1", true),
         (
             "b n1=10.0.0.1 --etcd n1=0.0.0.0:2379 --http n1=127.0.0.1:80",
             true,
         ),
-        ("c n1=10.0.0.1 --close-http", false),
+        ("c n1=127.0.0.1 --close-http", true),
         ("d n1=127.0.0.1", false),
     ] {
         let text = cluster.kvctl_line(&format!("init {words}")).ok();
-        assert_eq!(text.contains("kvctl auth http close"), warns, "{text}");
+        assert_eq!(text.contains("kvctl auth http open"), closes, "{text}");
     }
 }
