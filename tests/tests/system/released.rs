@@ -9,7 +9,8 @@ use test_tier::{Missing, long, need_long, need_programs, skip};
 /// The first release. It can neither back up, nor renew certificates, nor recover.
 const FIRST: &str = "ed58980";
 /// The commits and versions of all releases, the newest first.
-const RELEASES: [(&str, &str); 5] = [
+const RELEASES: [(&str, &str); 6] = [
+    ("da28e6c2", "0.1.4"),
     ("b200f09f", "0.1.3"),
     ("a511d44a", "0.1.2"),
     ("349aa18", "0.1.1"),
@@ -59,6 +60,17 @@ pub(crate) fn with_0_1_1(test: impl FnMut(&Release)) {
 /// Runs a test with 0.1.2, the last release whose `identity` keeps every removed member.
 pub(crate) fn with_0_1_2(test: impl FnMut(&Release)) {
     with_each(|version| version == "0.1.2", test);
+}
+
+/// Runs a test with 0.1.3, the last release that takes `https` in a peer URL beside a plain listener.
+pub(crate) fn with_0_1_3(test: impl FnMut(&Release)) {
+    with_each(|version| version == "0.1.3", test);
+}
+
+/// Runs a test with 0.1.4, the last release in which plain HTTP is open on servers by default, and
+/// roles count only with auth.
+pub(crate) fn with_0_1_4(test: impl FnMut(&Release)) {
+    with_each(|version| version == "0.1.4", test);
 }
 
 /// As [`with_each_release`], among those whose nodes start from a shared secret.

@@ -72,13 +72,23 @@ fn ask(cluster: &Cluster, line: &str) -> String {
     cluster.kvctl_at(0, &words).ok()
 }
 
+/// The items of `get --meta` as releases print them: without the lease, which only `leased` has.
+fn without_leases(mut printed: Value) -> Value {
+    for item in printed["items"].as_array_mut().expect("a list") {
+        let lease = item.as_object_mut().expect("an item").remove("lease");
+        assert_eq!(lease.expect("a lease") != 0, item["key"] == "leased");
+    }
+    printed["items"].take()
+}
+
 /// Checks that a cluster has the keys, values, versions and revisions that the release read from
 /// its own node.
 fn assert_same_keys(cluster: &Cluster, dir: &Path) {
     let stored = read_json(&dir.join("keys.json"));
     assert_eq!(stored["items"][1]["value"], "blue");
     let all = ["get", "", "--prefix", "--meta", "-ojson", "--timeout=60s"];
-    assert_eq!(cluster.kvctl_at(0, &all).json()["items"], stored["items"]);
+    let keys = cluster.kvctl_at(0, &all).json();
+    assert_eq!(without_leases(keys), stored["items"]);
 }
 
 /// Checks keys and members, and that the directory takes a write and opens again.
@@ -155,6 +165,11 @@ fn data_of_b200f09f_opens_with_its_rights() {
     assert_opens_with_rights("b200f09f");
 }
 
+#[test]
+fn data_of_da28e6c2_opens_with_its_rights() {
+    assert_opens_with_rights("da28e6c2");
+}
+
 fn assert_opens_with_rights(release: &str) {
     let dir = unpack(release);
     let mut cluster = start(dir.path());
@@ -172,6 +187,11 @@ fn cluster_of_a511d44a_from_a_secret_goes_on_and_replaces_a_member() {
 #[test]
 fn cluster_of_b200f09f_from_a_secret_goes_on_and_replaces_a_member() {
     assert_goes_on_from_a_secret("b200f09f");
+}
+
+#[test]
+fn cluster_of_da28e6c2_from_a_secret_goes_on_and_replaces_a_member() {
+    assert_goes_on_from_a_secret("da28e6c2");
 }
 
 /// The nodes come back at other addresses, and sign their certificates with the archived secret.
@@ -199,7 +219,7 @@ fn assert_goes_on_from_a_secret(release: &str) {
     all.wait_whole();
     let keys = all.run(2, "kvctl get '' --prefix --meta -o json").json();
     let stored = read_json(&dir.path().join("keys.json"));
-    assert_eq!(keys["items"], stored["items"]);
+    assert_eq!(without_leases(keys), stored["items"]);
     assert_eq!(all.run(2, "kvctl incr counter").ok(), "2\n");
     let listed = all.run(2, "kvctl cert list -o json").json();
     assert_eq!(listed["revoked"][0]["who"], "robot", "{listed}");
@@ -226,6 +246,11 @@ fn backup_of_a511d44a_is_restored_with_its_rights() {
 #[test]
 fn backup_of_b200f09f_is_restored_with_its_rights() {
     assert_restored_with_rights("b200f09f");
+}
+
+#[test]
+fn backup_of_da28e6c2_is_restored_with_its_rights() {
+    assert_restored_with_rights("da28e6c2");
 }
 
 fn assert_restored_with_rights(release: &str) {
@@ -261,6 +286,11 @@ fn bundle_of_a511d44a_keeps_plain_http_closed() {
 #[test]
 fn bundle_of_b200f09f_keeps_plain_http_closed() {
     assert_bundle_keeps_plain_http_closed("b200f09f");
+}
+
+#[test]
+fn bundle_of_da28e6c2_keeps_plain_http_closed() {
+    assert_bundle_keeps_plain_http_closed("da28e6c2");
 }
 
 fn assert_bundle_keeps_plain_http_closed(release: &str) {

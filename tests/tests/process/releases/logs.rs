@@ -48,6 +48,12 @@ fn assert_same_hash(release: &str) {
     assert!(outcomes.len() > 30, "{}", outcomes.len());
 }
 
+fn assert_same_hash_under_the_flags_of_etcd(release: &str) {
+    let dir = unpack(&format!("{release}-etcd"));
+    let outcomes = replay(&dir.path().join("d1"), Machines::new());
+    assert!(outcomes.len() > 20, "{}", outcomes.len());
+}
+
 #[test]
 fn log_of_b645346_is_applied_to_the_same_hash() {
     assert_same_hash("b645346");
@@ -69,7 +75,16 @@ fn log_of_b200f09f_is_applied_to_the_same_hash() {
 }
 
 #[test]
+fn log_of_da28e6c2_is_applied_to_the_same_hash() {
+    assert_same_hash("da28e6c2");
+}
+
+#[test]
 fn log_of_b200f09f_under_the_flags_of_etcd_is_applied_to_the_same_hash() {
-    let outcomes = replay(&unpack("b200f09f-etcd").path().join("d1"), Machines::new());
-    assert!(outcomes.len() > 20, "{}", outcomes.len());
+    assert_same_hash_under_the_flags_of_etcd("b200f09f");
+}
+
+#[test]
+fn log_of_da28e6c2_under_the_flags_of_etcd_is_applied_to_the_same_hash() {
+    assert_same_hash_under_the_flags_of_etcd("da28e6c2");
 }

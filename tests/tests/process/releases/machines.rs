@@ -45,6 +45,11 @@ fn commands_that_b200f09f_has_taken_keep_their_results() {
     assert_eq!(refused_in_log_of("b200f09f"), REFUSED.len());
 }
 
+#[test]
+fn commands_that_da28e6c2_has_taken_keep_their_results() {
+    assert_eq!(refused_in_log_of("da28e6c2"), REFUSED.len());
+}
+
 async fn assert_present_rules(node: Node) {
     let cases = node.client(PATIENCE).machine::<Cases>();
     for (all, answer) in [

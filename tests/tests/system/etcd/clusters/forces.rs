@@ -3,6 +3,9 @@
 use super::released::with_data;
 use super::{ALONE, EXISTING, FORCE, Site, with_site};
 
+/// The release 0.1.3, whose clusters have stored no token.
+const WITHOUT_TOKENS: &str = "b200f09f";
+
 #[test]
 fn forced_cluster_is_made_once() {
     with_site(|site| {
@@ -125,7 +128,9 @@ fn forced_copy_leaves_its_original_alone() {
 
 #[test]
 fn forced_copy_of_a_cluster_without_a_token_is_told_by_its_name() {
-    with_data(|site| assert_copy_stays_apart(site, "--user root:secret"));
+    with_data(WITHOUT_TOKENS, |site| {
+        assert_copy_stays_apart(site, "--user root:secret")
+    });
 }
 
 /// A service repeats a refused start, and `cp -a` copies the file that says that the flag has acted.
@@ -155,7 +160,9 @@ fn refused_copy_never_joins_its_original() {
 
 #[test]
 fn refused_copy_of_a_cluster_without_a_token_does_not_join_with_the_same_flags() {
-    with_data(|site| assert_refused_copy_never_joins(site, &[FORCE]));
+    with_data(WITHOUT_TOKENS, |site| {
+        assert_refused_copy_never_joins(site, &[FORCE])
+    });
 }
 
 #[test]

@@ -3,10 +3,10 @@
 
 use super::{Site, with_site};
 
-pub(super) fn with_data(test: impl FnOnce(&Site)) {
+pub(super) fn with_data(release: &str, test: impl FnOnce(&Site)) {
     with_site(|site| {
         let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/released");
-        site.run(&format!("tar -xzf {dir:?}/b200f09f-etcd.tar.gz"));
+        site.run(&format!("tar -xzf {dir:?}/{release}-etcd.tar.gz"));
         test(&site);
     });
 }
@@ -46,8 +46,8 @@ fn assert_whole(site: &Site, n: u8, name: &str) {
     }
 }
 
-fn assert_single_node_goes_on(name: &str) {
-    with_data(|site| {
+fn assert_single_node_goes_on(release: &str, name: &str) {
+    with_data(release, |site| {
         let flags = format!("--data-dir {name} --initial-cluster Node.1=http://10.9.9.1:2380");
         let node = site.start(1, &flags);
         assert_whole(site, 1, name);
@@ -59,8 +59,10 @@ fn assert_single_node_goes_on(name: &str) {
             "color\ngreen\n"
         );
         let snap = site.home.file(name).join("member/snap");
-        // Only the takeovers that this release completes get its layout.
-        if ["new", "taken"].contains(&name) {
+        // 0.1.3 has another layout, which only the takeovers that it has left unfinished can lose.
+        if release != "b200f09f" {
+            assert!(snap.join("db").is_dir());
+        } else if ["new", "taken"].contains(&name) {
             assert!(snap.is_file());
         } else {
             assert!(snap.is_file() || snap.join("db").is_dir());
@@ -70,27 +72,56 @@ fn assert_single_node_goes_on(name: &str) {
 
 #[test]
 fn new_node_of_b200f09f_goes_on() {
-    assert_single_node_goes_on("new");
+    assert_single_node_goes_on("b200f09f", "new");
+}
+
+#[test]
+fn new_node_of_da28e6c2_goes_on() {
+    assert_single_node_goes_on("da28e6c2", "new");
 }
 
 #[test]
 fn takeover_of_b200f09f_keeps_its_users() {
-    assert_single_node_goes_on("taken");
+    assert_single_node_goes_on("b200f09f", "taken");
+}
+
+#[test]
+fn takeover_of_da28e6c2_keeps_its_users() {
+    assert_single_node_goes_on("da28e6c2", "taken");
 }
 
 #[test]
 fn takeover_that_b200f09f_has_only_drafted_is_completed() {
-    assert_single_node_goes_on("drafted");
+    assert_single_node_goes_on("b200f09f", "drafted");
+}
+
+#[test]
+fn takeover_that_da28e6c2_has_only_drafted_is_completed() {
+    assert_single_node_goes_on("da28e6c2", "drafted");
 }
 
 #[test]
 fn takeover_that_b200f09f_has_left_halfway_is_completed() {
-    assert_single_node_goes_on("halfway");
+    assert_single_node_goes_on("b200f09f", "halfway");
+}
+
+#[test]
+fn takeover_that_da28e6c2_has_left_halfway_is_completed() {
+    assert_single_node_goes_on("da28e6c2", "halfway");
 }
 
 #[test]
 fn cluster_of_b200f09f_goes_on_and_replaces_a_member() {
-    with_data(|site| {
+    assert_cluster_goes_on("b200f09f");
+}
+
+#[test]
+fn cluster_of_da28e6c2_goes_on_and_replaces_a_member() {
+    assert_cluster_goes_on("da28e6c2");
+}
+
+fn assert_cluster_goes_on(release: &str) {
+    with_data(release, |site| {
         let flags = "--initial-cluster-token released";
         let [_first, _second, third] = site.found(flags);
         for n in 1..=3 {

@@ -1,11 +1,14 @@
 //! Released and new programs in one cluster under etcd's flags.
 
+use std::path::Path;
+
 use kvd_tests::Background;
 use rustix::process::Signal;
 
 use super::peers::{TLS, with_tls};
 use super::{Site, ready, with_site};
-use crate::released::with_each_since_0_1_3;
+use crate::namespaces::with_namespaces;
+use crate::released::{with_0_1_3, with_each_since_0_1_3};
 
 const OLD: &str = "./old etcd";
 const NEW: &str = "etcd";
@@ -16,17 +19,28 @@ const WRITER: &str = r#"sh -c 'n=0; until [ -e enough ]; do n=$((n + 1));
 
 /// Runs a test on empty directories with each release as [`OLD`].
 fn with_releases(has_tls: bool, test: fn(&mut Site, &str)) {
-    with_each_since_0_1_3(|release| {
-        let run = |mut site: Site, flags: &str| {
-            site.run(&format!("ln -s {:?} old", release.programs.kvd));
-            test(&mut site, &format!("{flags} --initial-cluster-token mixed"));
-        };
-        if has_tls {
-            with_tls(|site| run(site, TLS));
-        } else {
-            with_site(|site| run(site, ""));
-        }
-    });
+    // The whole test runs again in its namespaces, so it enters them once for all releases.
+    let mut programs = Vec::new();
+    with_each_since_0_1_3(|release| programs.push(release.programs.kvd.clone()));
+    if !programs.is_empty() {
+        with_namespaces(Site::needs, || {
+            for old in &programs {
+                with_old(old, has_tls, test);
+            }
+        });
+    }
+}
+
+fn with_old(old: &Path, has_tls: bool, test: fn(&mut Site, &str)) {
+    let run = |mut site: Site, flags: &str| {
+        site.run(&format!("ln -s {old:?} old"));
+        test(&mut site, &format!("{flags} --initial-cluster-token mixed"));
+    };
+    if has_tls {
+        with_tls(|site| run(site, TLS));
+    } else {
+        with_site(|site| run(site, ""));
+    }
 }
 
 fn upgrade_under_a_writer(site: &mut Site, flags: &str) {
@@ -98,8 +112,8 @@ fn old_and_new_nodes_found_a_cluster_together_also_from_a_snapshot() {
     });
 }
 
-/// A cluster of two releases replaces a lost volume of either, whichever release leads. Only the node
-/// of the newer release stores the token.
+/// A cluster of two releases replaces a lost volume of either, whichever release leads. A node of
+/// 0.1.3 stores no token.
 #[test]
 fn mixed_cluster_replaces_lost_volumes() {
     with_releases(false, |site, flags| {
@@ -119,32 +133,34 @@ fn mixed_cluster_replaces_lost_volumes() {
     });
 }
 
+fn upgrade_from_https_urls(site: &mut Site, flags: &str) {
+    let flags = format!("{flags} --listen-peer-urls http://10.9.9.{{n}}:2380");
+    site.program = OLD;
+    site.scheme = "https";
+    let mut nodes = site.found(&flags);
+    site.run("ctl 1 put a kept");
+    site.program = NEW;
+    for (n, node) in (1..).zip(&mut nodes) {
+        node.send(Signal::TERM);
+        assert_eq!(node.end(), Some(0));
+        site.scheme = "https";
+        let mut refused = site.spawn(n, &flags);
+        refused.wait_for_note("write http in the URLs");
+        assert_eq!(refused.end(), Some(78));
+        site.scheme = "http";
+        *node = site.start(n, &flags);
+        site.until("ctl 1 endpoint health --cluster");
+        assert_eq!(site.run(&format!("ctl {n} get a")), "a\nkept\n");
+        let id = site.id_of(n);
+        site.run(&format!(
+            "ctl 1 member update {id} --peer-urls http://10.9.9.{n}:2380"
+        ));
+    }
+    site.until("! ctl 1 member list | grep https");
+}
+
 /// 0.1.3 has taken these flags, and asked no peer for a certificate.
 #[test]
 fn https_urls_beside_a_plain_listener_are_refused_and_http_urls_keep_the_cluster_running() {
-    with_releases(false, |site, flags| {
-        let flags = format!("{flags} --listen-peer-urls http://10.9.9.{{n}}:2380");
-        site.program = OLD;
-        site.scheme = "https";
-        let mut nodes = site.found(&flags);
-        site.run("ctl 1 put a kept");
-        site.program = NEW;
-        for (n, node) in (1..).zip(&mut nodes) {
-            node.send(Signal::TERM);
-            assert_eq!(node.end(), Some(0));
-            site.scheme = "https";
-            let mut refused = site.spawn(n, &flags);
-            refused.wait_for_note("write http in the URLs");
-            assert_eq!(refused.end(), Some(78));
-            site.scheme = "http";
-            *node = site.start(n, &flags);
-            site.until("ctl 1 endpoint health --cluster");
-            assert_eq!(site.run(&format!("ctl {n} get a")), "a\nkept\n");
-            let id = site.id_of(n);
-            site.run(&format!(
-                "ctl 1 member update {id} --peer-urls http://10.9.9.{n}:2380"
-            ));
-        }
-        site.until("! ctl 1 member list | grep https");
-    });
+    with_0_1_3(|release| with_old(&release.programs.kvd, false, upgrade_from_https_urls));
 }
