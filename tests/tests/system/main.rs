@@ -11,6 +11,7 @@ mod chart;
 mod completion;
 mod container;
 mod deployments;
+mod doors;
 mod doors_upgrade;
 mod etcd;
 mod etcd_upgrade;
