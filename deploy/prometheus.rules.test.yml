@@ -134,6 +134,19 @@ tests:
           - {value: 1, labels: 'ALERTS{alertname="KvdClientCertificateEnds", alertstate="firing", instance="n2", severity="warning"}'}
           - {value: 1, labels: 'ALERTS{alertname="KvdBackupOld", alertstate="firing", instance="failing", severity="warning"}'}
 
+  - name: a cluster that has lost its scheduled backups raises one alert, unless they return soon
+    interval: 1m
+    input_series:
+      - {series: 'kvd_backup_schedule_lost{job="lost", instance="n1"}', values: 1+0x40}
+      - {series: 'kvd_backup_schedule_lost{job="lost", instance="n2"}', values: 1+0x40}
+      - {series: 'kvd_backup_schedule_lost{job="moved", instance="n1"}', values: 1+0x10 0+0x30}
+      - {series: 'kvd_backup_schedule_lost{job="well", instance="n1"}', values: 0+0x40}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 35m
+        exp_samples:
+          - {value: 1, labels: 'ALERTS{alertname="KvdBackupScheduleLost", alertstate="firing", job="lost", severity="warning"}'}
+
   - name: two releases in one job raise an alert, and one release in each of two jobs does not
     interval: 4m
     input_series:

@@ -102,6 +102,13 @@ groups:
         annotations:
           summary: "The last good backup of {{ $labels.instance }} is {{ $value | humanizeDuration }} old"
           description: "Run `kvctl status`: it says why the backup or its hook fails. Backups that wait for the hook are kept, and fill their disk."
+      - alert: KvdBackupScheduleLost
+        expr: max by (job) (kvd_backup_schedule_lost) == 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "No member of {{ $labels.job }} takes scheduled backups any more"
+          description: "Set `backup.dir` on a member, and reload it. If the backups were ended on purpose, run `kvctl backup forget-schedule`."
       - alert: KvdTwoVersions
         expr: count by (job) (count by (job, version) (kvd_build_info)) > 1
         for: 1d

@@ -150,6 +150,7 @@ async fn dispatch(verb: Verb, global: &Global, memory: &Memory) -> Result<Answer
             None => admin::backup::print(node.as_deref(), format, &session()?).await,
         },
         Verb::Backup(BackupVerb::Inspect { file }) => admin::backup::inspect(file),
+        Verb::Backup(BackupVerb::ForgetSchedule) => admin::schedule::forget(&session()?).await,
         Verb::Status(args) => state::status::run(args, &session()?).await,
         Verb::Top(args) => state::live::run(args, &session()?).await,
         Verb::Health(args) => state::health::run(args, &session()?).await,

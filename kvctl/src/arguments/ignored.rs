@@ -64,7 +64,7 @@ fn reads_locally(verb: &Verb) -> bool {
             | Verb::Edit { .. }
             | Verb::Watch(_)
             | Verb::Export(_)
-            | Verb::Backup(_)
+            | Verb::Backup(BackupVerb::Save { .. })
             | Verb::Bench(_)
             | Verb::Whoami
             | Verb::Auth(_)

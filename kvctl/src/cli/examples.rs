@@ -45,6 +45,7 @@ const EXAMPLES: &[&str] = &[
     "kvctl export --format csv > all.csv",
     "kvctl backup save prod.kvdbackup",
     "kvctl backup inspect prod.kvdbackup",
+    "kvctl backup forget-schedule",
     "kvctl status",
     "kvctl status --node n1",
     "kvctl top",

@@ -9,3 +9,4 @@ pub(super) mod init;
 pub(super) mod leader;
 pub(super) mod member;
 pub(super) mod node;
+pub(super) mod schedule;

@@ -102,3 +102,10 @@ pub(crate) struct ManualWritten {
     /// Their directory.
     pub(crate) dir: String,
 }
+
+/// The cluster expects no scheduled backups.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ScheduleForgotten {
+    /// Always true.
+    pub(crate) ok: bool,
+}

@@ -58,6 +58,10 @@ const COMMANDS: &[(&str, &[Form])] = &[
         &[list::<rights::Administrators, rights::Administrator>()],
     ),
     ("auth http", &[one::<rights::HttpSwitched>()]),
+    (
+        "backup forget-schedule",
+        &[one::<files::ScheduleForgotten>()],
+    ),
     ("backup inspect", &[one::<files::Backup>()]),
     ("backup save", &[one::<files::Backup>()]),
     ("bench", &[one::<bench::Benchmark>()]),

@@ -340,6 +340,8 @@ pub enum Command {
         /// under etcd's flags.
         holds_users: bool,
     },
+    /// Changes what the cluster knows about scheduled backups.
+    BackupSchedule(ScheduleChange),
 }
 
 /// The hash of the state after one log entry.
@@ -351,6 +353,24 @@ pub struct HashAt {
     pub algorithm: u8,
     /// The hash.
     pub hash: u64,
+}
+
+/// A change of the list of members that take scheduled backups.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum ScheduleChange {
+    /// A member has a schedule.
+    Begin {
+        /// Its id.
+        member: u64,
+    },
+    /// A member has none any more.
+    End {
+        /// Its id.
+        member: u64,
+    },
+    /// The cluster counts as one that has never had a schedule. Refused while a member has one.
+    Forget,
 }
 
 /// A command for a state machine of the user.

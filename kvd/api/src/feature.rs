@@ -116,8 +116,10 @@ features! {
     VERSION_10 = (10, 9, 9, 8);
     /// Reads that tell the lease of each key.
     KEY_LEASES = (10, 9, 9, 8);
-    /// Members tell the settings that a new member needs, and whether they make backups.
+    /// Members tell the settings that a new member needs.
     SHARED_SETTINGS = (10, 9, 9, 8);
+    /// The cluster remembers which members take scheduled backups.
+    BACKUP_MEMBERS = (10, 9, 9, 8);
 }
 
 impl Feature {

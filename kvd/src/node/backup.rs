@@ -16,6 +16,8 @@ use kvd_core::driver::{Driver, Note};
 /// The part of the event loop that makes backups.
 pub(super) struct Backups {
     pub(super) streams: BackupStreams,
+    /// The settings have a schedule.
+    pub(super) has_schedule: bool,
     /// `None` until backups are configured.
     scheduled: Option<ScheduledBackups>,
     connector: Connector,
@@ -34,6 +36,7 @@ impl Backups {
                 &config.node.name,
                 inbox.account.clone(),
             ),
+            has_schedule: config.backup.is_some(),
             scheduled: ScheduledBackups::start(config, connector.clone())?,
             connector,
         })
@@ -41,6 +44,8 @@ impl Backups {
 
     /// Takes the settings of a reload. The driver learns whether a first thread could be started.
     pub(super) fn reconfigure(&mut self, driver: &mut Driver, config: &Config) {
+        self.has_schedule = config.backup.is_some();
+        driver.step(Note::BackupSchedule(self.has_schedule).into());
         match &self.scheduled {
             Some(scheduled) => scheduled.configure(config),
             None => {

@@ -66,6 +66,7 @@ pub mod state_hash;
 pub mod store;
 pub mod view;
 
+mod backup_members;
 mod custom;
 mod data;
 mod first_state;

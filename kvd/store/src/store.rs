@@ -1,5 +1,6 @@
 //! The store: a state machine that applies the payloads of committed log entries.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -225,6 +226,9 @@ pub(crate) struct Version9 {
 pub(crate) struct Version10 {
     /// The table of rights has a copy.
     pub(crate) holds_users: bool,
+    /// The members that take scheduled backups; some may have been removed since. `None` if the
+    /// cluster expects no such backups.
+    pub(crate) backup_members: Option<BTreeSet<u64>>,
 }
 
 /// The session and the result of an entry, as in [`Applied`].
@@ -558,6 +562,9 @@ impl Store {
                 self.version_9.get_or_insert_default();
                 (self.without_results(), Undo::new())
             }
+            Instruction::BackupSchedule(change) => {
+                (self.change_backup_schedule(change), Undo::new())
+            }
             Instruction::BeginVersion10 { holds_users } => {
                 self.begin_version_10(holds_users);
                 (self.without_results(), Undo::new())
@@ -577,7 +584,10 @@ impl Store {
         }
         self.version_8_since.get_or_insert(self.applied);
         self.version_9.get_or_insert_default();
-        self.version_10 = Some(Version10 { holds_users });
+        self.version_10 = Some(Version10 {
+            holds_users,
+            backup_members: None,
+        });
         if holds_users {
             self.hold_users();
         }

@@ -4,7 +4,7 @@
 //! instruction. Replicas apply the rows, so that of a released command must never change.
 
 use super::parts::{Part, Parts};
-use super::{Command, Custom, Op, Txn};
+use super::{Command, Custom, Op, ScheduleChange, Txn};
 use crate::auth::Operation;
 use crate::etcd::EtcdChange;
 use crate::feature::Feature;
@@ -66,6 +66,7 @@ pub enum Instruction {
     History(HistoryChange),
     Etcd(EtcdChange),
     Rights(Vec<RightsChange>),
+    BackupSchedule(ScheduleChange),
     Clock {
         unix_ms: u64,
     },
@@ -161,6 +162,7 @@ impl Command {
                 keyless(Feature::GUARD, ManageRights).using_reserve()
             }
             Command::Rights(_) => keyless(Feature::RIGHTS, ManageRights).using_reserve(),
+            Command::BackupSchedule(_) => keyless(Feature::BACKUP_MEMBERS, Operate),
 
             Command::Members(update) => {
                 let feature = match update.binds() {
@@ -206,6 +208,7 @@ impl Command {
             Command::History(change) => Instruction::History(change),
             Command::Etcd(change) => Instruction::Etcd(change),
             Command::Rights(changes) => Instruction::Rights(changes),
+            Command::BackupSchedule(change) => Instruction::BackupSchedule(change),
             Command::Clock { unix_ms } => Instruction::Clock { unix_ms },
             Command::Guard {
                 unix_ms,

@@ -40,6 +40,9 @@ fn changes_requests_and_responses_keep_their_bytes() {
         Command::BeginVersion8,
         Command::BeginVersion9,
         Command::BeginVersion10 { holds_users: true },
+        Command::BackupSchedule(crate::command::ScheduleChange::Begin { member: 300 }),
+        Command::BackupSchedule(crate::command::ScheduleChange::End { member: 300 }),
+        Command::BackupSchedule(crate::command::ScheduleChange::Forget),
         Command::History(crate::history::HistoryChange::Cut { revision: 300 }),
     ];
     let commands = commands.map(|it| (format!("{it:?}"), it.encode().to_vec()));

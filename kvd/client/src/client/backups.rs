@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use bytes::Bytes;
+use kvd_api::command::{Command, OpResult, ScheduleChange};
 use kvd_api::protocol::{BACKUP_PROTOCOL, Consistency, Refusal, Request, Response};
 
 use super::dial::ask;
@@ -69,6 +70,22 @@ impl Client {
             });
         }
         Err(ClientError::Refused(refusal))
+    }
+
+    /// Ends the warning that no member takes scheduled backups any more.
+    ///
+    /// # Errors
+    /// As for [`Client::write`]. Only administrators may do it, and only while no member has a
+    /// schedule.
+    pub async fn forget_backup_schedule(&self) -> Result<(), ClientError> {
+        let command = Command::BackupSchedule(ScheduleChange::Forget);
+        match self.write(command).await?.results.pop() {
+            None => Ok(()),
+            Some(OpResult::WriteRefused { why }) => {
+                Err(ClientError::Refused(Refusal::BadRequest { why }))
+            }
+            Some(_) => Err(unexpected()),
+        }
     }
 }
 

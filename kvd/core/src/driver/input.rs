@@ -178,6 +178,8 @@ pub enum Note {
     MemoryWarning(Option<String>),
     /// Why the last scheduled backup of this node failed, if it did, for `status` and `health`.
     BackupFailure(Option<String>),
+    /// Whether this node takes scheduled backups. Repeat it: the cluster may miss one.
+    BackupSchedule(bool),
     /// The log can take space from a reserve. Without this note the driver returns no
     /// [`Output::UseReserve`].
     HasReserve,

@@ -1,5 +1,6 @@
 //! A node's reports about itself: status, health and notes.
 
+pub(super) mod backup_schedule;
 pub(super) mod clocks;
 pub(super) mod durations;
 pub(super) mod slow_disk;
@@ -287,6 +288,7 @@ impl Driver {
         certificates
             .chain(self.memory_warning.clone())
             .chain(backup)
+            .chain(backup_schedule::warning(&self.replica))
             .chain(self.drained())
             .chain(self.replica.other_line.clone())
             .chain(self.replica.other_cluster.clone())

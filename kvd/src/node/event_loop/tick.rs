@@ -68,6 +68,10 @@ impl EventLoop {
         shared
             .driver
             .step(Note::CertificateWarnings(warnings).into());
+        let schedule = Note::BackupSchedule(self.backups.has_schedule);
+        shared.driver.step(schedule.into());
+        let is_lost = shared.driver.store().has_lost_backup_schedule();
+        self.observer.metrics.note_lost_backup_schedule(is_lost);
         links::note_held(shared);
         if self.stopping.is_none() {
             self.disk.freshness.ask(shared);

@@ -59,6 +59,7 @@ struct Counted {
     is_store_full: bool,
     has_lost_history: bool,
     backups: BackupState,
+    has_lost_backup_schedule: bool,
     refusals: Arc<AtomicU64>,
     turned_away: u64,
     first_client_end: Option<SystemTime>,
@@ -144,6 +145,10 @@ impl Metrics {
         self.0.lock().backups = state;
     }
 
+    pub(crate) fn note_lost_backup_schedule(&self, is_lost: bool) {
+        self.0.lock().has_lost_backup_schedule = is_lost;
+    }
+
     /// The metrics of one answer.
     pub(crate) fn gather(
         &self,
@@ -200,6 +205,9 @@ impl Collector for Scrape {
         let has_lost = u64::from(self.counted.has_lost_history);
         gauge(encoder, "kvd_history_short", help, None, has_lost)?;
         encode_backups(&self.counted.backups, encoder)?;
+        let help = "1 while the cluster has had scheduled backups, and no member takes them";
+        let is_lost = u64::from(self.counted.has_lost_backup_schedule);
+        gauge(encoder, "kvd_backup_schedule_lost", help, None, is_lost)?;
         if let Some(facts) = &self.etcd {
             self.encode_etcd(facts, encoder)?;
             self.counted.traffic.encode(encoder)?;

@@ -2,6 +2,7 @@
 
 mod bad;
 mod hooks;
+mod lost_schedule;
 mod page;
 mod scheduled;
 

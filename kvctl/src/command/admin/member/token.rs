@@ -14,7 +14,7 @@ use kvd_client::client::Client;
 use serde_json::Value;
 
 use super::entry::Entry;
-use super::{Changed, awaited, change, expiry, new_node};
+use super::{Changed, awaited, change, expiry, likeness, new_node};
 use crate::cli::{Global, NewNodeArgs, TokenVerb};
 use crate::command::Answer;
 use crate::command::confirm::name_cluster;
@@ -25,7 +25,7 @@ use crate::document::members::{OpenToken, TokenCreated, Tokens};
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::memory::Memory;
-use crate::output::{Printer, Sentence, View, record};
+use crate::output::{Printer, Sentence, View, make_private, record};
 
 /// A node that is added with a token.
 pub(super) struct Wanted<'a> {
@@ -73,6 +73,7 @@ pub(crate) async fn of_bundle(
     global: &Global,
     memory: &Memory,
 ) -> Result<Answer, Fault> {
+    make_private()?;
     let (bundle, terms) = read_bundle(file)?;
     let printer = Printer::new(global);
     if bundle.later {
@@ -146,6 +147,7 @@ pub(super) async fn create(
     session: &Session,
     client: &Client,
 ) -> Result<Answer, Fault> {
+    make_private()?;
     if args.nodes.len() > 1 {
         return Err(Fault::usage("--token adds one node at a time")
             .with_known("nothing was changed")
@@ -154,7 +156,7 @@ pub(super) async fn create(
     let table = client.member_list().await?;
     let mut new = new_node::plan(args.nodes, args.new, global, &table).await?;
     awaited::adopt(&mut new, args.replaces.as_ref(), &table, session).await?;
-    let name = &new[0].node.name;
+    let name = new[0].node.name.clone();
     // The cluster explains a name or address that is taken better than a bundle does.
     let planned = Entry::plan(&new, args.replaces.as_ref(), &table, client, session).await;
     let entry = planned.map_err(|fault| awaited::name_learner(&new, &table, fault))?;
@@ -167,9 +169,10 @@ pub(super) async fn create(
             bundles: Vec::new(),
         }));
     }
+    likeness::inherit(&mut new, &table, global, session).await;
     let bundles = new_node::bundles(&new, args.new, global, client, &table, session).await?;
     let terms = new_node::terms(session, &new).await?;
-    let terms = args.new.extras.to_extras().terms_of(name, terms);
+    let terms = new[0].terms(terms);
     entry.confirm(global)?;
     expiry::set(client, new[0].member(), args.ttl, &session.printer).await?;
     let changed = entry.carry_out(client).await;

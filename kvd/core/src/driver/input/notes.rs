@@ -2,6 +2,7 @@
 
 use kvd_api::profile::Profile;
 
+use crate::driver::status::backup_schedule;
 use crate::driver::time::UnixTime;
 use crate::driver::{Driver, Note, memory};
 
@@ -31,6 +32,9 @@ impl Driver {
             Note::CertificateWarnings(warnings) => self.certificate_warnings = warnings,
             Note::MemoryWarning(warning) => self.memory_warning = warning,
             Note::BackupFailure(why) => self.backup_failure = why,
+            Note::BackupSchedule(has_schedule) => {
+                backup_schedule::announce(has_schedule, &mut self.writes, replica)
+            }
             Note::Memory {
                 budget_bytes,
                 is_exhausted,

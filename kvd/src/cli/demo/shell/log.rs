@@ -125,6 +125,7 @@ fn command(payload: &[u8]) -> String {
         }
         Ok(Command::Lease(_)) => "a change of leases".into(),
         Ok(Command::History(HistoryChange::Keep(_))) => "limits of the history".into(),
+        Ok(Command::BackupSchedule(_)) => "a change of the members that take backups".into(),
         Ok(Command::History(_)) => "compact the history".into(),
         Ok(Command::Nested(txn) | Command::Imported { txn, .. }) => {
             format!("an etcd transaction of {}", counted(txn.then.len(), "step"))
