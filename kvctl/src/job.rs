@@ -1,9 +1,11 @@
 //! Runs a command, and ends it together with the processes that it has started.
 //!
 //! The command stays in the process group of `kvctl`, so the terminal treats both as one job. That
-//! group may also hold the caller of `kvctl`, so it is never signalled as a whole. Instead `kvctl`
-//! adopts the orphans of the command, and signals its own descendants in the session.
+//! group may also hold the caller of `kvctl`, so it is never signalled as a whole. Instead a
+//! [`keeper`] adopts the orphans of the command, and its descendants are signalled one by one. If the
+//! keeper is killed, `kvctl` adopts them.
 
+pub(crate) mod keeper;
 mod processes;
 mod spawn;
 pub(crate) mod tied;
@@ -22,7 +24,8 @@ use rustix::process::{
 use tokio::signal::unix::{self, SignalKind};
 use tokio::time::{Instant, timeout};
 
-use self::processes::{descendants, is_zombie_of_another};
+use self::keeper::Keeper;
+use self::processes::{Scope, descendants, is_zombie_of_another};
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 
@@ -31,15 +34,43 @@ use crate::fault::Fault;
 const LOOK_MIN: Duration = Duration::from_millis(10);
 const LOOK_MAX: Duration = Duration::from_secs(1);
 
+const KILLED: End = End {
+    code: 128 + 9,
+    is_own: false,
+};
+
 /// A running command.
 pub(crate) struct Job {
     command: Pid,
     code: Option<u8>,
+    /// `None` once it has ended.
+    keeper: Option<Keeper>,
+    /// Daemons belong to the job, unless the command has ended by itself.
+    scope: Scope,
+    is_stopping: bool,
     /// Children from before the job, such as the `tee` of `kvctl lock ... > >(tee log)`.
     inherited: Vec<Pid>,
     child_ended: unix::Signal,
     /// The time until the next look.
     look_after: Duration,
+}
+
+/// How a command is started.
+#[derive(Clone, Copy)]
+pub(crate) enum Launch {
+    /// By way of [`tied`]. A program that cannot be run gives the exit codes of a shell.
+    Tied,
+    /// A program that cannot be run is an error of [`Job::start`].
+    Direct,
+}
+
+/// How a process has ended.
+#[derive(Clone, Copy)]
+struct End {
+    /// As a shell shows it.
+    code: u8,
+    /// No signal has killed it.
+    is_own: bool,
 }
 
 /// Processes of a job that go on, because they belong to another user.
@@ -51,16 +82,22 @@ impl Job {
         command: &[OsString],
         variables: &[(&str, OsString)],
         input: Option<OwnedFd>,
+        launch: Launch,
     ) -> io::Result<Job> {
         let child_ended = unix::signal(SignalKind::child())?;
         set_child_subreaper(Some(getpid()))?;
-        let inherited = match reap(|_, _| {}) {
-            true => descendants(&[]),
-            false => Vec::new(),
+        let inherited = if reap(|_, _| {}) {
+            descendants(getpid(), &[], Scope::All)
+        } else {
+            Vec::new()
         };
+        let (keeper, command) = Keeper::start(command, variables, input, launch)?;
         Ok(Job {
-            command: spawn::spawn(command, variables, input)?,
+            command,
             code: None,
+            keeper: Some(keeper),
+            scope: Scope::All,
+            is_stopping: false,
             inherited,
             child_ended,
             look_after: LOOK_MIN,
@@ -69,12 +106,36 @@ impl Job {
 
     /// The exit code of the command as a shell shows it, if it has ended.
     pub(crate) fn code(&mut self) -> Option<u8> {
-        reap(|process, code| {
+        let (mut end, mut has_keeper_ended) = (None, false);
+        reap(|process, its_end| {
             if process == self.command {
-                self.code.get_or_insert(code);
+                end = Some(its_end);
             }
+            has_keeper_ended |= process == self.reaper();
         });
+        let reported = self.keeper.as_mut().and_then(Keeper::end_of_command);
+        self.keeper.take_if(|_| has_keeper_ended);
+        if self.code.is_some() {
+            return self.code;
+        }
+        // A keeper that is killed may take the code along.
+        let is_lost = has_keeper_ended && test_kill_process(self.command) == Err(Errno::SRCH);
+        let end = reported.or(end).or(is_lost.then_some(KILLED))?;
+        if end.is_own && !self.is_stopping {
+            self.scope = Scope::own_session();
+            if let Some(keeper) = &mut self.keeper {
+                keeper.spare_daemons();
+            }
+        }
+        self.code = Some(end.code);
         self.code
+    }
+
+    /// Lets the processes that are left go on, also after the end of `kvctl`.
+    pub(crate) fn release(&mut self) {
+        if let Some(keeper) = self.keeper.take() {
+            keeper.dismiss();
+        }
     }
 
     /// Waits for the command itself, and returns its [code](Job::code).
@@ -105,6 +166,7 @@ impl Job {
     /// Sends TERM to all processes of the job, and KILL to those that are left after `grace`.
     /// Returns when none is left that `kvctl` may signal.
     pub(crate) async fn stop(&mut self, grace: Duration) -> Result<(), Unstoppable> {
+        self.is_stopping = true;
         let deadline = Instant::now() + grace;
         let mut left = self.left();
         send(&left, Signal::TERM);
@@ -115,19 +177,25 @@ impl Job {
         self.look_after = LOOK_MIN;
         while !left.is_empty() {
             send(&left, Signal::KILL);
-            left.retain(|process| !is_zombie_of_another(*process));
+            left.retain(|process| !is_zombie_of_another(*process, self.reaper()));
             if !left.is_empty() && left.iter().all(|process| is_foreign(*process)) {
                 return Err(Unstoppable(left));
             }
             self.wait_for_next_look(LOOK_MAX).await;
             left = self.left();
         }
+        self.release();
         Ok(())
+    }
+
+    /// The process that adopts the orphans.
+    fn reaper(&self) -> Pid {
+        self.keeper.as_ref().map_or_else(getpid, |keeper| keeper.id)
     }
 
     fn left(&mut self) -> Vec<Pid> {
         let has_ended = self.code().is_some();
-        let mut left = descendants(&self.inherited);
+        let mut left = descendants(self.reaper(), &self.inherited, self.scope);
         if !has_ended && !left.contains(&self.command) {
             left.push(self.command);
         }
@@ -155,8 +223,8 @@ impl From<Unstoppable> for Fault {
     }
 }
 
-/// Collects the children that have ended, with their exit codes. Returns whether others are left.
-fn reap(mut take: impl FnMut(Pid, u8)) -> bool {
+/// Collects the children that have ended. Returns whether others are left.
+fn reap(mut take: impl FnMut(Pid, End)) -> bool {
     loop {
         let (process, status) = match wait(WaitOptions::NOHANG) {
             Ok(Some(ended)) => ended,
@@ -165,10 +233,11 @@ fn reap(mut take: impl FnMut(Pid, u8)) -> bool {
         };
         let of_signal = status.terminating_signal().map(|number| 128 + number);
         let code = status.exit_status().or(of_signal);
-        take(
-            process,
-            code.and_then(|it| u8::try_from(it).ok()).unwrap_or(1),
-        );
+        let end = End {
+            code: code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1),
+            is_own: of_signal.is_none(),
+        };
+        take(process, end);
     }
 }
 

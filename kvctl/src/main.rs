@@ -30,6 +30,7 @@ use crate::output::Printer;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> std::process::ExitCode {
+    job::keeper::keep_if_asked();
     job::tied::become_command_if_asked();
     complete::answer_shell();
     let cli = match arguments::parse(std::env::args_os(), warn) {

@@ -1,12 +1,34 @@
 //! Finds the processes of a job in `/proc`.
 
-use rustix::process::{Pid, getpid};
+use rustix::process::Pid;
+
+/// Which descendants belong to a job.
+#[derive(Clone, Copy)]
+pub(super) enum Scope {
+    All,
+    /// A process that has left this session, as a daemon does, takes its children along. The id is 0
+    /// in a container whose session began outside.
+    Session(i32),
+}
 
 /// Parts of `/proc/PID/stat`.
 struct Stat {
     is_zombie: bool,
     parent: i32,
     session: i32,
+}
+
+impl Scope {
+    pub(super) fn own_session() -> Scope {
+        Stat::read("self").map_or(Scope::All, |own| Scope::Session(own.session))
+    }
+
+    fn includes(self, process: &Stat) -> bool {
+        match self {
+            Scope::All => true,
+            Scope::Session(session) => process.session == session,
+        }
+    }
 }
 
 impl Stat {
@@ -24,8 +46,8 @@ impl Stat {
     }
 }
 
-/// The descendants of this process in its session, without these and their descendants.
-pub(super) fn descendants(except: &[Pid]) -> Vec<Pid> {
+/// The descendants of `root` in the scope, without these and their descendants.
+pub(super) fn descendants(root: Pid, except: &[Pid], scope: Scope) -> Vec<Pid> {
     let names = std::fs::read_dir("/proc").into_iter().flatten().flatten();
     let all: Vec<(i32, Stat)> = names
         .filter_map(|entry| {
@@ -33,15 +55,12 @@ pub(super) fn descendants(except: &[Pid]) -> Vec<Pid> {
             Some((name.parse().ok()?, Stat::read(&name)?))
         })
         .collect();
-    // This is 0 in a container whose session began outside.
-    let session = Stat::read("self").map(|own| own.session);
-    let mut parents = vec![getpid().as_raw_pid()];
+    let mut parents = vec![root.as_raw_pid()];
     let mut found = Vec::new();
     while let Some(parent) = parents.pop() {
-        // A process that has left the session, as a daemon does, takes its children along.
         for (id, _) in all
             .iter()
-            .filter(|(_, it)| it.parent == parent && Some(it.session) == session)
+            .filter(|(_, stat)| stat.parent == parent && scope.includes(stat))
         {
             if let Some(process) = Pid::from_raw(*id).filter(|it| !except.contains(it)) {
                 parents.push(*id);
@@ -52,8 +71,8 @@ pub(super) fn descendants(except: &[Pid]) -> Vec<Pid> {
     found
 }
 
-/// Whether a process has ended, and only its parent can remove it.
-pub(super) fn is_zombie_of_another(process: Pid) -> bool {
+/// Whether a process has ended, and only its parent can remove it, which is not `reaper`.
+pub(super) fn is_zombie_of_another(process: Pid, reaper: Pid) -> bool {
     let stat = Stat::read(&process.to_string());
-    stat.is_some_and(|it| it.is_zombie && it.parent != getpid().as_raw_pid())
+    stat.is_some_and(|it| it.is_zombie && it.parent != reaper.as_raw_pid())
 }

@@ -1,10 +1,10 @@
-//! Starts a process in which no signal is blocked. With `std::process`, it would inherit the
+//! Starts a process with a chosen set of blocked signals. With `std::process`, it would inherit the
 //! signals that [`Signals`](crate::signals::Signals) blocks.
 
 use std::collections::BTreeMap;
 use std::ffi::{CString, OsString};
 use std::io;
-use std::os::fd::{AsRawFd as _, OwnedFd};
+use std::os::fd::RawFd;
 use std::os::unix::ffi::OsStrExt as _;
 
 use nix::libc::STDIN_FILENO;
@@ -12,27 +12,27 @@ use nix::spawn::{PosixSpawnAttr, PosixSpawnFileActions, PosixSpawnFlags, posix_s
 use nix::sys::signal::{SigSet, Signal};
 use rustix::process::Pid;
 
-/// Starts a command with additional variables. Without `input`, it inherits standard input.
+/// Starts a command with additional variables. It has `input` only as its standard input.
 pub(super) fn spawn(
     command: &[OsString],
     variables: &[(&str, OsString)],
-    input: Option<OwnedFd>,
+    input: RawFd,
+    blocked: &SigSet,
 ) -> io::Result<Pid> {
     let words = command.iter().map(|word| CString::new(word.as_bytes()));
     let words = words.collect::<Result<Vec<_>, _>>()?;
     let program = words.first().expect("a command has a program");
     let mut files = PosixSpawnFileActions::init()?;
-    if let Some(input) = &input {
-        files.add_dup2(input.as_raw_fd(), STDIN_FILENO)?;
-    }
+    files.add_dup2(input, STDIN_FILENO)?;
+    files.add_close(input)?;
     let environment = environment(variables)?;
-    let child = posix_spawnp(program, &files, &signals()?, &words, &environment)?;
+    let child = posix_spawnp(program, &files, &signals(blocked)?, &words, &environment)?;
     Ok(Pid::from_raw(child.as_raw()).expect("a child has an id"))
 }
 
-fn signals() -> io::Result<PosixSpawnAttr> {
+fn signals(blocked: &SigSet) -> io::Result<PosixSpawnAttr> {
     let mut signals = PosixSpawnAttr::init()?;
-    signals.set_sigmask(&SigSet::empty())?;
+    signals.set_sigmask(blocked)?;
     // Every Rust program ignores PIPE, and other programs do not expect that.
     signals.set_sigdefault(&Signal::SIGPIPE.into())?;
     signals.set_flags(

@@ -12,7 +12,7 @@ use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
 use crate::fault::Fault;
 
 /// This program. The path also works after an upgrade has replaced it.
-const OWN_PROGRAM: &str = "/proc/self/exe";
+pub(super) const OWN_PROGRAM: &str = "/proc/self/exe";
 
 /// The first argument with which `kvctl` starts itself. The id of the parent, the number of the
 /// signal and the command follow.

@@ -3,6 +3,7 @@
 mod coordination;
 mod coordination_pages;
 mod everyday;
+mod lock_descendants;
 mod lock_storm;
 mod lock_terminal;
 mod locks;

@@ -19,7 +19,7 @@ use crate::connect::Session;
 use crate::document::failure::ErrorKind;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
-use crate::job::Job;
+use crate::job::{Job, Launch};
 use crate::json::change_event;
 use crate::output::Printer;
 use crate::signals::Signals;
@@ -167,7 +167,8 @@ impl Task {
         variables.extend(event.variables());
         let (mut feed, input) = pipe().map_err(fault)?;
         let input = input.into_blocking_fd().map_err(fault)?;
-        let job = Job::start(&self.command, &variables, Some(input)).map_err(fault)?;
+        let job =
+            Job::start(&self.command, &variables, Some(input), Launch::Direct).map_err(fault)?;
         let job = self.running.insert(job);
         if let Some(item) = &change.now {
             // A command need not read its input.
@@ -175,6 +176,7 @@ impl Task {
         }
         drop(feed);
         let code = job.wait().await;
+        job.release();
         self.running = None;
         if code != 0 {
             printer.note(format_args!(

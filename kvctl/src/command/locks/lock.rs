@@ -5,7 +5,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use kvd_api::lease::LEASE_TTL_MS_MIN;
 use kvd_client::client::{Client, ClientError, Lock};
-use rustix::process::Signal;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::cli::{ElectArgs, LockArgs};
@@ -17,7 +16,7 @@ use crate::duration::format_duration;
 use crate::escape::printable;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
-use crate::job::{Job, Unstoppable, tied};
+use crate::job::{Job, Launch, Unstoppable};
 use crate::output::Sentence;
 use crate::signals::Signals;
 
@@ -200,10 +199,8 @@ async fn run_locked(
     signals: &mut Signals,
     session: &Session,
 ) -> Result<Answer, Fault> {
-    // A command that ends with `kvctl` must not get the time to do any more work.
-    let command = tied::command(Signal::KILL, &args.command);
     let fence = ("KVD_LOCK_FENCE", lock.fence().to_string().into());
-    let mut job = Job::start(&command, &[fence], None).map_err(|error| {
+    let mut job = Job::start(&args.command, &[fence], None, Launch::Tied).map_err(|error| {
         Fault::new(
             ExitCode::Internal,
             format!("cannot start the command: {error}"),

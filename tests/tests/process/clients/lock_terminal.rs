@@ -64,8 +64,8 @@ fn int_from_another_process_stops_the_command() {
 fn ignored_ctrl_c_stays_ignored_but_kill_is_heard() {
     let cluster = Cluster::builder().nodes(1).build();
     // The kernel drops a signal while one of its kind is pending.
-    let script = "echo ready; read word; echo got $word; \
-        while grep -q '^ShdPnd:.*2$' /proc/$PPID/status; do sleep 0.1; done; \
+    let script = "echo ready; read word; echo got $word; kvctl=$(cut -d' ' -f4 /proc/$PPID/stat); \
+        while grep -q '^ShdPnd:.*2$' /proc/$kvctl/status; do sleep 0.1; done; \
         kill -INT $PPID; exec sleep 90";
     let mut shell = Command::new("sh");
     shell.args(["-c", r#"trap '' INT; exec "$@""#, "sh"]);

@@ -1,0 +1,126 @@
+//! Tests that no process of a command outlives its lock, or the `kvctl` that has started it.
+
+use std::os::unix::process::CommandExt as _;
+
+use kvd_tests::{Background, Cluster, eventually, is_running};
+use rustix::process::{Pid, Signal, getpgid, kill_process, kill_process_group};
+
+const LOCK: &[&str] = &["lock", "job", "--ttl", "1h", "--grace", "200ms"];
+const WATCH: &[&str] = &["watch", "color", "--initial"];
+
+/// Starts a child, an orphan, a process in another session and a daemon. Each prints its id, and
+/// ignores TERM.
+const FAMILY: &str = r#"work='trap "" TERM; echo $$; exec sleep 90'
+    sh -c "$work" & (sh -c "$work" &); setsid -w sh -c "$work" & setsid -f sh -c "$work""#;
+
+fn cluster() -> Cluster {
+    let cluster = Cluster::builder().nodes(1).build();
+    cluster.kvctl_line("set color red").ok();
+    cluster
+}
+
+/// `kvctl` leads a process group, as under a shell with job control.
+fn start(cluster: &Cluster, verb: &[&str], script: &str) -> Background {
+    let mut command = cluster.kvctl_command(verb);
+    command.args(["--", "sh", "-c", script]).process_group(0);
+    Background::start(command)
+}
+
+fn start_family(cluster: &Cluster, verb: &[&str]) -> (Background, [String; 4]) {
+    let kvctl = start(cluster, verb, &format!("{FAMILY}; wait"));
+    let family = [(); 4].map(|()| kvctl.line());
+    (kvctl, family)
+}
+
+fn pid(id: &str) -> Pid {
+    Pid::from_raw(id.parse().expect("an id")).expect("not zero")
+}
+
+fn have_ended(ids: &[String]) -> bool {
+    !ids.iter().any(|id| is_running(id))
+}
+
+#[test]
+fn descendants_end_when_kvctl_is_killed() {
+    let cluster = cluster();
+    for verb in [LOCK, WATCH] {
+        let (mut kvctl, family) = start_family(&cluster, verb);
+        kvctl.send(Signal::KILL);
+        eventually("the end of all", || have_ended(&family));
+    }
+}
+
+/// As `kill -9 %1` and `timeout --signal KILL` do it.
+#[test]
+fn descendants_end_when_the_group_of_kvctl_is_killed() {
+    let cluster = cluster();
+    let kvctl = start(&cluster, LOCK, &format!("echo $$; {FAMILY}; wait"));
+    let family = [(); 5].map(|()| kvctl.line());
+    let group = getpgid(Some(pid(&family[0]))).expect("it runs");
+    kill_process_group(group, Signal::KILL).expect("it runs");
+    eventually("the end of all", || have_ended(&family));
+}
+
+#[test]
+fn descendants_end_before_kvctl_at_a_signal_or_a_lost_lock() {
+    let cluster = cluster();
+    for (verb, code) in [(LOCK, 143), (WATCH, 0)] {
+        let (mut kvctl, family) = start_family(&cluster, verb);
+        kvctl.send(Signal::TERM);
+        assert_eq!(kvctl.end(), Some(code));
+        assert!(have_ended(&family), "{verb:?}");
+    }
+    let (mut kvctl, family) = start_family(&cluster, LOCK);
+    cluster.kvctl_line("del job/ --prefix").ok();
+    assert_eq!(kvctl.end(), Some(5));
+    assert!(have_ended(&family));
+}
+
+/// A supervisor sends KILL if TERM takes too long. By then the command itself may have left.
+#[test]
+fn descendants_end_when_kvctl_is_killed_while_it_stops_them() {
+    let cluster = cluster();
+    let script = format!("trap 'exit 1' TERM; echo $$; {FAMILY}; wait");
+    let mut kvctl = start(&cluster, &["lock", "job", "--ttl", "1h"], &script);
+    let all = [(); 5].map(|()| kvctl.line());
+    kvctl.send(Signal::TERM);
+    eventually("the end of the command", || !is_running(&all[0]));
+    kvctl.send(Signal::KILL);
+    eventually("the end of all", || have_ended(&all));
+}
+
+#[test]
+fn descendants_end_when_the_command_or_its_parent_is_killed() {
+    let cluster = cluster();
+    for victim in ["$$", "$PPID"] {
+        let mut kvctl = start(&cluster, LOCK, &format!("echo {victim}; {FAMILY}; wait"));
+        let all = [(); 5].map(|()| kvctl.line());
+        kill_process(pid(&all[0]), Signal::KILL).expect("it runs");
+        assert_eq!(kvctl.end(), Some(137));
+        assert!(have_ended(&all), "{victim}");
+    }
+}
+
+#[test]
+fn daemon_stays_after_the_own_end_of_the_command() {
+    let cluster = cluster();
+    let script = "setsid -f sh -c 'echo $$; exec sleep 90 >/dev/null 2>&1' | cat; exit 3";
+    for (verb, code) in [(LOCK, 3), (&[WATCH, &["--count", "1"]].concat(), 0)] {
+        let mut kvctl = start(&cluster, verb, &format!("echo $PPID; {script}"));
+        let (parent, daemon) = (kvctl.line(), kvctl.line());
+        assert_eq!(kvctl.end(), Some(code));
+        assert!(!is_running(&parent) && is_running(&daemon), "{verb:?}");
+        kill_process(pid(&daemon), Signal::KILL).expect("it runs");
+    }
+}
+
+/// The value is larger than a pipe, so no other process may keep that open.
+#[test]
+fn command_of_a_watch_need_not_read_its_input() {
+    let cluster = cluster();
+    let value = vec![b'x'; 500_000];
+    cluster.kvctl_with(&["set", "color", "-"], &value).ok();
+    cluster
+        .kvctl_line("watch color --initial --count 1 -- true")
+        .ok();
+}
