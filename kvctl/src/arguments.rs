@@ -13,7 +13,7 @@ mod tests;
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
-use std::path::PathBuf;
+use std::path::Path;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
@@ -63,23 +63,34 @@ pub(crate) fn parse(
     if matches.value_source("output") == Some(ValueSource::EnvVariable) {
         export_format::override_variable(&mut cli);
     }
+    let is_typed = |id| matches.value_source(id) == Some(ValueSource::CommandLine);
+    cli.global.is_context_typed = is_typed("context");
+    cli.global.signs_bundles = matches!(
+        matches
+            .subcommand()
+            .map(|(name, rest)| (name, rest.subcommand_name())),
+        Some(("member", Some("add" | "replace")) | ("token", Some("create")))
+    );
     // These two read the files in the directories.
     if !cli.global.dirs.is_empty() && !matches!(matches.subcommand_name(), Some("timeline" | "why"))
     {
-        let is_typed = |id| matches.value_source(id) == Some(ValueSource::CommandLine);
         if is_typed("endpoints") || is_typed("context") {
             return Err(root.error(
                 ErrorKind::ArgumentConflict,
                 "--data-dir excludes --endpoints and --context",
             ));
         }
-        let socket = |dir: &PathBuf| format!("unix:{}", dir.join(node_dir::SOCKET).display());
-        cli.global.endpoints = cli.global.dirs.iter().map(socket).collect();
+        cli.global.endpoints = cli.global.dirs.iter().map(|dir| socket_in(dir)).collect();
     }
     if let Some(warning) = ignored::warning(&root, &matches, &cli) {
         warn(&warning);
     }
     Ok(cli)
+}
+
+/// The endpoint that `--data-dir` stands for.
+pub(crate) fn socket_in(dir: &Path) -> String {
+    format!("unix:{}", dir.join(node_dir::SOCKET).display())
 }
 
 fn matches(

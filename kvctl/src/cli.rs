@@ -1,6 +1,7 @@
 //! Defines the command line of `kvctl` with clap; the doc comments are the help texts.
 //! [`help`] arranges them and adds the examples.
 
+mod backup;
 mod bench;
 mod cert;
 mod chart;
@@ -23,6 +24,7 @@ use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use kvd_client::bootstrap::{EtcdAddress, Extras, FurtherHost};
 
+pub(crate) use backup::{BackupFormat, BackupVerb};
 pub(crate) use bench::{BenchArgs, Mix};
 pub(crate) use cert::{AllowArgs, CertVerb, IssueArgs, RenewArgs, RetireArgs, RevokeArgs};
 pub(crate) use chart::{ChartVerb, PrepareArgs};
@@ -97,6 +99,12 @@ pub(crate) struct Global {
     /// The timeout is not the default, but was given as a flag or a variable.
     #[arg(skip)]
     pub(crate) has_timeout: bool,
+    /// The context was given as a flag, and not as a variable.
+    #[arg(skip)]
+    pub(crate) is_context_typed: bool,
+    /// The command signs bundles, so it has a use for `--ca` even on an admin socket.
+    #[arg(skip)]
+    pub(crate) signs_bundles: bool,
     /// Consistency of reads; local reads the state of one node, which may be stale.
     #[arg(long, global = true, env = "KVCTL_CONSISTENCY", value_enum, default_value_t = Consistency::Linearizable)]
     pub(crate) consistency: Consistency,
@@ -173,7 +181,7 @@ pub(crate) enum Verb {
     Ls(LsArgs),
     /// Open a value in $EDITOR and write it back.
     Edit {
-        /// The key; it is created if it does not exist. A change removes its time to live.
+        /// The key; it is created if it does not exist. It keeps its lease.
         #[arg(value_parser = a_key())]
         key: OsString,
     },
@@ -254,7 +262,7 @@ pub(crate) enum Verb {
     Cert(CertVerb),
     /// Show who this client is, and what it may do.
     Whoami,
-    /// Decide whether users and roles count.
+    /// Decide about callers that are not users.
     #[command(subcommand)]
     Auth(AuthVerb),
     /// Manage users, their roles and their passwords.
@@ -347,7 +355,7 @@ pub(crate) struct GetArgs {
     /// Print only the number of keys.
     #[arg(long)]
     pub(crate) count: bool,
-    /// Print versions and revisions too.
+    /// Print versions, revisions and leases (0 for none) too.
     #[arg(long)]
     pub(crate) meta: bool,
     /// If the key is absent, print this value and succeed.
@@ -418,59 +426,13 @@ pub(crate) struct IncrArgs {
     pub(crate) request_id: Option<u128>,
 }
 
-/// The subcommands of `backup`.
-#[derive(Debug, Subcommand)]
-pub(crate) enum BackupVerb {
-    /// Save a consistent backup of the cluster to a file, for kvd restore.
-    Save {
-        /// The file.
-        #[arg(required_unless_present = "stdout")]
-        file: Option<PathBuf>,
-        /// Write the backup to standard output.
-        #[arg(long, conflicts_with_all = ["file", "force", "if_not_exists"])]
-        stdout: bool,
-        /// Replace the file if it exists.
-        #[arg(long)]
-        force: bool,
-        /// Succeed if the file is a backup already, and leave it as it is.
-        #[arg(long, conflicts_with = "force")]
-        if_not_exists: bool,
-        /// The format of the file.
-        #[arg(
-            long,
-            value_enum,
-            default_value = "kvd",
-            conflicts_with = "if_not_exists"
-        )]
-        format: BackupFormat,
-        /// Take the backup from this node; with --consistency local, save the node's own state,
-        /// which also works without a quorum.
-        #[arg(long, value_name = "NAME")]
-        node: Option<String>,
-    },
-    /// Verify a backup and show what it contains.
-    Inspect {
-        /// The file.
-        file: PathBuf,
-    },
-}
-
-/// The formats of `backup save`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum BackupFormat {
-    /// The whole state.
-    Kvd,
-    /// For etcdutl: present values, leases, users and roles. They must fit into this machine's memory.
-    Etcd,
-}
-
 /// `health`
 #[derive(Debug, Args)]
 pub(crate) struct HealthArgs {
     /// Wait up to this long until the check passes.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     pub(crate) wait: Option<Duration>,
-    /// Require that every member answers and knows the leader.
+    /// Require that every member answers and knows the leader, and that no replacement is pending.
     #[arg(long)]
     pub(crate) require_all: bool,
 }
@@ -499,7 +461,7 @@ pub(crate) enum LeaderVerb {
 pub(crate) enum MemberCommand {
     #[command(flatten)]
     InCluster(MemberVerb),
-    /// Print an existing bundle, such as one of kvctl init, as a token.
+    /// Print the bundle of a node that has not joined yet as a token.
     Token(BundleTokenArgs),
 }
 
@@ -608,8 +570,8 @@ pub(crate) struct NewNodeArgs {
     /// Private key of the cluster's CA; by default ca.key beside the CA certificate.
     #[arg(long, value_name = "FILE")]
     pub(crate) ca_key: Option<PathBuf>,
-    /// Address of a node's HTTP endpoint; by default 127.0.0.1:7480, or the next port that is not
-    /// known to be in use on the same host.
+    /// Address of a node's HTTP endpoint; by default the one that the members share, or else
+    /// 127.0.0.1:7480. Nodes of one host get different ports.
     #[arg(long, value_name = "NODE=ADDR")]
     pub(crate) http: Vec<String>,
     #[command(flatten)]
@@ -625,7 +587,8 @@ pub(crate) struct NewNodeArgs {
 /// Options of new nodes for clients of other kinds than `kvctl`.
 #[derive(Debug, Args)]
 pub(crate) struct ExtraArgs {
-    /// Address on which a node serves the etcd API, such as n1=0.0.0.0:2379; by default it does not.
+    /// Address on which a node serves the etcd API, such as n1=0.0.0.0:2379; by default the one
+    /// that existing members share, if any.
     #[arg(long, value_name = "NODE=ADDR")]
     pub(crate) etcd: Vec<EtcdAddress>,
     /// A further DNS name or IP address for the certificate of a node, or of every node.
@@ -654,8 +617,8 @@ pub(crate) struct InitArgs {
     /// nodes of the same host.
     #[arg(long, value_name = "NODE=ADDR")]
     pub(crate) http: Vec<String>,
-    /// Serve only probes, status and metrics over plain HTTP without a login; the default with --etcd
-    /// beyond loopback and without --http.
+    /// Serve only probes, status and metrics over plain HTTP without a login; the default if a
+    /// node or its --etcd is beyond loopback.
     #[arg(long)]
     pub(crate) close_http: bool,
     #[command(flatten)]

@@ -1,26 +1,26 @@
 //! Selects the cluster for a command and creates a client for it.
 //!
-//! The first of these that is given or exists counts: `--endpoints`, `--context`, the admin socket
-//! of a node on this machine, the default context. With `--endpoints`, certificates that are not
-//! given as flags come from the context.
+//! `--endpoints` or `--data-dir` counts first, and then `--context`. Without them, the default context
+//! counts, or the node of this machine if there is none. If there are both, they must be of one
+//! cluster. Only flags, variables and files decide this: nothing is tried.
 
-use std::os::unix::net::UnixStream;
+mod local_node;
+
 use std::path::{Path, PathBuf};
 
 use kvd_api::protocol::Consistency as WireConsistency;
 use kvd_client::client::{CertificateFiles, Client, ClientOptions, Routes, Seeds};
 use kvd_client::contexts::{self, Context, ContextError, KnownContext, KnownContexts};
-use kvd_client::node_dir::SOCKET;
+use kvd_client::text::words::for_shell;
 use raft_net::{Access, CredentialError, Credentials};
 
+use self::local_node::LocalNode;
+pub(crate) use self::local_node::cluster_of_data;
 use crate::cli::{Consistency, Global};
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::memory::{Memory, Origin};
 use crate::output::Printer;
-
-/// The admin socket of a system-wide installation.
-const ADMIN_SOCKET: &str = "/run/kvd/kvd.sock";
 
 /// Settings and client options of a command that talks to a cluster.
 #[derive(Clone)]
@@ -39,13 +39,7 @@ pub(crate) struct Session {
 impl Session {
     /// Selects the cluster; nothing is sent yet.
     pub(crate) fn new(global: &Global, memory: &Memory) -> Result<Session, Fault> {
-        Session::to(target(global, Some(&admin_socket()))?, global, memory)
-    }
-
-    /// As [`new`](Session::new), but ignores the admin socket: the node on this machine may belong
-    /// to another cluster than the certificates in use.
-    pub(crate) fn without_socket(global: &Global, memory: &Memory) -> Result<Session, Fault> {
-        Session::to(target(global, None)?, global, memory)
+        Session::to(target(global)?, global, memory)
     }
 
     /// The cluster at `--endpoints`, with a certificate that is in no file.
@@ -180,47 +174,85 @@ struct Target {
 }
 
 /// A context and its name.
-type NamedContext<'a> = (&'a String, &'a KnownContext);
+type NamedContext = (String, KnownContext);
 
-/// Selects the cluster. `socket` is the admin socket of a node on this machine, which is used
-/// unless the user names a cluster.
-fn target(global: &Global, socket: Option<&Path>) -> Result<Target, Fault> {
-    let contexts = read_contexts()?;
-    let named = match &global.context {
-        Some(name) => Some((name, context_of(&contexts, name)?)),
-        None => None,
-    };
-    let default = contexts.default.as_ref();
-    let default = default.and_then(|name| Some((name, contexts.contexts.get(name)?)));
+/// Selects the cluster.
+fn target(global: &Global) -> Result<Target, Fault> {
+    let context = context(global)?;
     if !global.endpoints.is_empty() {
-        return target_at(
-            global,
-            &global.endpoints,
-            Seeds::default(),
-            named.or(default),
-        );
+        return target_at(global, &global.endpoints, Seeds::default(), context);
     }
-    // A node that does not serve yet is waited for, if there is nothing else.
-    let awaited = socket_in_environment().filter(|_| default.is_none());
-    let socket = socket.filter(|_| named.is_none()).and_then(|it| {
-        if is_served(it) {
-            Some(it)
-        } else {
-            awaited.as_deref()
+    if let Some((_, known)) = &context {
+        let seeds = Seeds::new(known.addresses());
+        return target_at(global, &[], seeds, context);
+    }
+    let socket = LocalNode::find().and_then(|node| node.endpoint);
+    let socket = socket.ok_or_else(no_cluster)?;
+    target_at(global, &[socket], Seeds::default(), None)
+}
+
+/// The context that counts for this command. Every use of a context begins here.
+fn context(global: &Global) -> Result<Option<NamedContext>, Fault> {
+    let has_endpoints = !global.endpoints.is_empty();
+    let has_files = global.ca.is_some() && global.cert.is_some() && global.tls_key.is_some();
+    if has_endpoints && (has_files || global.endpoints.iter().all(|text| is_socket(text))) {
+        if global.is_context_typed {
+            return Err(Fault::usage("--context would have no effect")
+                .with_known("the endpoints are admin sockets, or come with --ca, --cert and --key")
+                .with_help(
+                    "name the cluster only once; variables such as KVCTL_ENDPOINTS count too",
+                ));
         }
-    });
-    if let Some(socket) = socket {
-        let endpoints = vec![format!("unix:{}", socket.display())];
-        return Ok(Target {
-            options: client_options(global, endpoints, None)?,
-            seeds: Seeds::default(),
-            files: None,
-            origin: None,
-        });
+        return Ok(None);
     }
-    let context = named.or(default).ok_or_else(no_cluster)?;
-    let seeds = Seeds::new(context.1.addresses());
-    target_at(global, &[], seeds, Some(context))
+    let contexts = read_contexts()?;
+    let Some(name) = global.context.as_ref().or(contexts.default.as_ref()) else {
+        return Ok(None);
+    };
+    let known = context_of(&contexts, name)?;
+    if global.context.is_none() && !has_endpoints {
+        // Only the commands that read the files in these directories get here with any.
+        let is_foreign = |dir: &PathBuf| local_node::is_foreign_to(dir, &known.context);
+        if global.dirs.iter().any(is_foreign) {
+            return Err(Fault::usage("the default context is of another cluster"));
+        }
+        if let Some(doubt) = Doubt::about(name, &known.context) {
+            return Err(Fault::usage("two clusters could be meant")
+                .with_known(format!(
+                    "the default context is {name}, but {}",
+                    doubt.reason
+                ))
+                .with_help(format!("name one: {}", doubt.choices)));
+        }
+    }
+    Ok(Some((name.clone(), known.clone())))
+}
+
+/// Why a default context does not select the cluster on this machine, and what does.
+pub(crate) struct Doubt {
+    reason: String,
+    choices: String,
+}
+
+impl Doubt {
+    /// There is one if this machine has a node that is not known to be of the context's cluster.
+    pub(crate) fn about(name: &str, context: &Context) -> Option<Doubt> {
+        let node = LocalNode::find().filter(|node| !node.is_in_cluster_of(context))?;
+        let mut choices = format!("--context {}", for_shell(name));
+        if let Some(endpoint) = &node.endpoint {
+            choices += &format!(", or --endpoints {} for that node", for_shell(endpoint));
+        }
+        Some(Doubt {
+            reason: format!("this machine has {node}"),
+            choices,
+        })
+    }
+
+    /// What to tell a user whose default that context has become.
+    pub(crate) fn warning(&self) -> String {
+        let Doubt { reason, choices } = self;
+        format!("{reason}, so commands are refused unless they name a cluster: {choices}")
+    }
 }
 
 /// The cluster at these endpoints or seeds, with certificates from flags or from a context.
@@ -228,9 +260,21 @@ fn target_at(
     global: &Global,
     endpoints: &[String],
     seeds: Seeds,
-    context: Option<NamedContext<'_>>,
+    context: Option<NamedContext>,
 ) -> Result<Target, Fault> {
-    let files = files(global, context.map(|(_, known)| &known.context))?;
+    let has_credentials = global.cert.is_some()
+        || global.tls_key.is_some()
+        || global.ca.is_some() && !global.signs_bundles;
+    if has_credentials && endpoints.iter().any(|text| is_socket(text)) {
+        return Err(Fault::usage("--cert, --key and --ca cannot be used on an admin socket")
+            .with_known("every caller there is an administrator")
+            .with_help("give --endpoints HOST:PORT or a context, or leave them out, also as KVCTL_CERT, KVCTL_KEY and KVCTL_CA"));
+    }
+    let files = if context.is_none() && endpoints.iter().all(|text| is_socket(text)) {
+        None
+    } else {
+        files(global, context.as_ref().map(|(_, known)| &known.context))?
+    };
     let credentials = files.as_ref().map(CertificateFiles::load).transpose();
     let credentials = credentials.map_err(credential_fault)?;
     check_endpoints(&seeds.addresses(), credentials.as_ref())?;
@@ -244,52 +288,52 @@ fn target_at(
 
 /// The context in which the members may be stored, also if `--endpoints` was used. There is none if
 /// a certificate was given as a flag: then the cluster need not be that of the context.
-fn origin(global: &Global, (name, known): NamedContext<'_>, seeds: &Seeds) -> Option<Origin> {
+fn origin(global: &Global, (name, known): NamedContext, seeds: &Seeds) -> Option<Origin> {
     let flags = [&global.ca, &global.cert, &global.tls_key];
     if flags.iter().any(|file| file.is_some()) {
         return None;
     }
     Some(Origin {
         file: contexts::default_file()?,
-        name: name.clone(),
-        known: known.clone(),
+        name,
+        known,
         seeds: seeds.clone(),
     })
 }
 
-/// The socket of the node whose environment this process shares, as in a container.
-fn socket_in_environment() -> Option<PathBuf> {
-    let variable = |name| {
-        std::env::var_os(name)
-            .filter(|it| !it.is_empty())
-            .map(PathBuf::from)
-    };
-    let of_node = variable("KVD_CONFIG").filter(|it| it.is_dir());
-    let of_etcd = variable("ETCD_DATA_DIR").filter(|it| it.join(SOCKET).exists());
-    variable("KVD_NODE_SOCKET").or_else(|| Some(of_node.or(of_etcd)?.join(SOCKET)))
-}
-
-fn admin_socket() -> PathBuf {
-    socket_in_environment()
-        .filter(|it| is_served(it))
-        .unwrap_or_else(|| ADMIN_SOCKET.into())
+fn is_socket(endpoint: &str) -> bool {
+    endpoint.starts_with("unix:")
 }
 
 fn no_cluster() -> Fault {
-    Fault::usage("no cluster is selected")
+    let fault = Fault::usage("no cluster is selected");
+    if contexts::default_file().is_none() {
+        return without_home(fault);
+    }
+    fault
         .with_known("there is no --endpoints, no --context, no admin socket and no default context")
         .with_help("kvctl init NAME NODE=ADDR... creates a cluster and its context; kvctl context list shows the contexts")
 }
 
+fn without_home(fault: Fault) -> Fault {
+    fault
+        .with_known("HOME is not set, so no contexts were read")
+        .with_help("set HOME or KVCTL_CONFIG; a unit of systemd gets HOME with User=")
+}
+
 fn context_of<'a>(contexts: &'a KnownContexts, name: &str) -> Result<&'a KnownContext, Fault> {
     contexts.contexts.get(name).ok_or_else(|| {
+        let fault = Fault::usage(format!("there is no context {name}"));
+        if contexts::default_file().is_none() {
+            return without_home(fault);
+        }
         let names: Vec<&str> = contexts.contexts.keys().map(String::as_str).collect();
         let known = match names.as_slice() {
             [] => "there are none".to_owned(),
             [only] => format!("there is only {only}"),
             names => format!("there are {}", names.join(", ")),
         };
-        Fault::usage(format!("there is no context {name}")).with_known(known)
+        fault.with_known(known)
     })
 }
 
@@ -311,7 +355,7 @@ pub(crate) fn check_endpoints(
     endpoints: &[String],
     credentials: Option<&Credentials>,
 ) -> Result<(), Fault> {
-    let hosts = endpoints.iter().filter(|it| !it.starts_with("unix:"));
+    let hosts = endpoints.iter().filter(|text| !is_socket(text));
     for endpoint in hosts {
         kvd_api::names::check_address(endpoint)
             .map_err(|why| Fault::usage(format!("the endpoint {endpoint} {why}")))?;
@@ -343,10 +387,8 @@ fn files(global: &Global, context: Option<&Context>) -> Result<Option<Certificat
 
 /// The certificate files of this user.
 pub(crate) fn certificate_files(global: &Global) -> Result<CertificateFiles, Fault> {
-    let contexts = read_contexts()?;
-    let name = global.context.as_ref().or(contexts.default.as_ref());
-    let context = name.map(|name| context_of(&contexts, name)).transpose()?;
-    files(global, context.map(|known| &known.context))?.ok_or_else(|| {
+    let context = context(global)?;
+    files(global, context.as_ref().map(|(_, known)| &known.context))?.ok_or_else(|| {
         Fault::usage("there is no certificate to use").with_known("nodes with a shared secret sign their own; with mounted certificates, your CA issues all")
             .with_help("give --cert, --key and --ca, or a context that has them")
     })
@@ -380,18 +422,11 @@ pub(crate) fn authority_file(global: &Global) -> Result<PathBuf, Fault> {
     if let Some(file) = &global.ca {
         return Ok(file.clone());
     }
-    let contexts = read_contexts()?;
-    let name = global.context.as_ref().or(contexts.default.as_ref());
-    match name {
-        Some(name) => Ok(context_of(&contexts, name)?.context.ca.clone()),
+    match context(global)? {
+        Some((_, known)) => Ok(known.context.ca),
         None => Err(
             Fault::usage("the CA certificate of the cluster is not known")
                 .with_help("give --ca DIR/ca.pem, with the directory that kvctl init created; nodes without bundles join when they start"),
         ),
     }
-}
-
-/// Whether a node listens on this socket and this user may connect.
-fn is_served(socket: &Path) -> bool {
-    socket.exists() && UnixStream::connect(socket).is_ok()
 }

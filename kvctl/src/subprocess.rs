@@ -8,6 +8,7 @@ use clap::CommandFactory as _;
 use clap::parser::ValueSource;
 use rustix::process::Signal;
 
+use crate::arguments::socket_in;
 use crate::cli::Cli;
 use crate::job::tied;
 
@@ -32,6 +33,12 @@ impl Inherited {
                     self.0.push((name.to_owned(), values.join(OsStr::new(","))));
                 }
             }
+        }
+        // `--data-dir` has no variable of its own.
+        if let Some(dirs) = matches.get_raw("dirs") {
+            let sockets: Vec<String> = dirs.map(|dir| socket_in(dir.as_ref())).collect();
+            self.0
+                .push(("KVCTL_ENDPOINTS".into(), sockets.join(",").into()));
         }
         self
     }

@@ -13,3 +13,4 @@ mod playbooks;
 mod prompt;
 mod resume;
 mod signals;
+mod target;

@@ -3,6 +3,7 @@
 mod share;
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use kvd_client::contexts::{self, KnownContext, KnownContexts};
 use serde_json::Value;
@@ -10,7 +11,7 @@ use serde_json::Value;
 use crate::cli::{ContextVerb, Global};
 use crate::command::Answer;
 use crate::command::confirm::confirm;
-use crate::connect::contexts_file;
+use crate::connect::{Doubt, contexts_file};
 use crate::document::Document as _;
 use crate::document::access::{
     ContextChanged, ContextFacts, ContextList, ContextShown, WouldRemoveContext,
@@ -24,12 +25,15 @@ pub(crate) fn run(verb: ContextVerb, global: &Global) -> Result<Answer, Fault> {
     match verb {
         ContextVerb::List => Ok(Answer::done(List(contexts::read_known(&file)?))),
         ContextVerb::Use { name } => {
-            contexts::update(&file, |contexts| {
-                find(&contexts.contexts, &name)?;
+            let context = contexts::update(&file, |contexts| {
+                let context = find(&contexts.contexts, &name)?.clone();
                 contexts.default = Some(name.clone());
-                Ok::<_, Fault>(())
+                Ok::<_, Fault>(context)
             })?;
-            Ok(done(format!("{name} is now the default"), &name, global))
+            let but =
+                Doubt::about(&name, &context).map(|doubt| format!(", but {}", doubt.warning()));
+            let text = format!("{name} is now the default{}", but.unwrap_or_default());
+            Ok(done(text, &name, global))
         }
         ContextVerb::Show { name } => show(&contexts::read_known(&file)?, name),
         ContextVerb::Remove {
@@ -70,7 +74,11 @@ pub(crate) fn run(verb: ContextVerb, global: &Global) -> Result<Answer, Fault> {
         ContextVerb::Add {
             name,
             if_not_exists,
-        } => share::add(&file, &name, if_not_exists, global),
+        } => with_doubt(
+            share::add(&file, &name, if_not_exists, global)?,
+            &file,
+            global,
+        ),
         ContextVerb::Export {
             name,
             file: to,
@@ -89,8 +97,25 @@ pub(crate) fn run(verb: ContextVerb, global: &Global) -> Result<Answer, Fault> {
             file: from,
             name,
             if_not_exists,
-        } => share::import(&file, &from, name, if_not_exists, global),
+        } => with_doubt(
+            share::import(&file, &from, name, if_not_exists, global)?,
+            &file,
+            global,
+        ),
     }
+}
+
+/// A first context becomes the default, which may not be enough to select its cluster.
+fn with_doubt(answer: Answer, file: &Path, global: &Global) -> Result<Answer, Fault> {
+    let all = contexts::read(file)?;
+    if let Some(name) = &all.default
+        && let Some(context) = all.contexts.get(name)
+        && let Some(doubt) = Doubt::about(name, context)
+    {
+        let warning = doubt.warning();
+        Printer::new(global).note(format_args!("note: the default is {name}, but {warning}"));
+    }
+    Ok(answer)
 }
 
 fn done(text: String, name: &str, global: &Global) -> Answer {
@@ -185,7 +210,7 @@ impl View for Show {
     }
 
     fn plain(&self) -> Vec<u8> {
-        let path = |path: &std::path::Path| path.to_string_lossy().into_owned();
+        let path = |path: &Path| path.to_string_lossy().into_owned();
         let context = &self.known.context;
         let mut rows = vec![
             ("name", self.name.clone()),

@@ -6,6 +6,7 @@ mod existing;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use kvd_api::members::is_on_loopback;
 use kvd_api::names::{bracketed, check_name};
 use kvd_client::bootstrap::{self, BootstrapError, Extras, NewCluster, NewNode};
 use kvd_client::bundle::BundleError;
@@ -17,8 +18,7 @@ use serde_json::Value;
 
 use crate::cli::{Global, InitArgs};
 use crate::command::Answer;
-use crate::command::rights::http::open_door;
-use crate::connect::{contexts_file, read_pem};
+use crate::connect::{Doubt, contexts_file, read_pem};
 use crate::document::Document as _;
 use crate::document::cluster::{ClusterCreated, ClusterName, FoundingNode};
 use crate::exit::ExitCode;
@@ -51,7 +51,7 @@ pub(crate) fn init(args: &InitArgs, global: &Global) -> Result<Answer, Fault> {
         founding = below(founding, key, global)?;
     }
     let extras = args.extras.to_extras();
-    let closes_http = args.close_http || extras.opens_etcd() && args.http.is_empty();
+    let closes_http = args.close_http || extras.opens_etcd();
     let founding = founding.with_extras(if closes_http {
         extras.with_http_closed()
     } else {
@@ -173,6 +173,7 @@ struct Added {
     replaced: bool,
     /// The previous default context, if it was another one.
     default_before: Option<String>,
+    doubt: Option<Doubt>,
 }
 
 fn add_context(file: &Path, name: &str, dir: &Path, nodes: &[NewNode]) -> Result<Added, Fault> {
@@ -181,12 +182,14 @@ fn add_context(file: &Path, name: &str, dir: &Path, nodes: &[NewNode]) -> Result
         .map_err(|error| Fault::new(ExitCode::Internal, format!("{}: {error}", dir.display())))?;
     let endpoints = nodes.iter().map(|node| node.address.clone()).collect();
     let context = bootstrap::admin_context(&dir, endpoints);
+    let doubt = Doubt::about(name, &context);
     contexts::update(file, |contexts| {
         let default_before = contexts.default.replace(name.to_owned());
         Ok(Added {
             file: file.to_owned(),
             replaced: contexts.contexts.insert(name.to_owned(), context).is_some(),
             default_before: default_before.filter(|before| before != name),
+            doubt,
         })
     })
 }
@@ -239,18 +242,11 @@ impl Made {
     }
 
     fn http_line(&self) -> Option<String> {
-        if self.closes_http {
-            return Some("Plain HTTP serves only probes, status and metrics; kvctl auth http open changes that.".to_owned());
-        }
-        let is_on_servers =
-            self.extras.opens_etcd() || self.nodes.iter().any(|it| !it.listen.ip().is_loopback());
-        let plain = self
-            .nodes
-            .iter()
-            .filter(|it| it.http.is_some_and(|it| it.ip().is_loopback()));
-        let warning = open_door(&Vec::from_iter(plain.map(|it| it.name.clone())))
-            .filter(|_| is_on_servers)?;
-        Some(format!("Warning: {warning}."))
+        let is_on_servers = self.nodes.iter().any(|node| !is_on_loopback(&node.address));
+        (self.closes_http || is_on_servers).then(|| {
+            "Plain HTTP serves only probes, status and metrics; kvctl auth http open changes that."
+                .to_owned()
+        })
     }
 
     fn document(&self) -> ClusterCreated {
@@ -330,16 +326,23 @@ impl View for Made {
                 }
                 None => String::new(),
             };
-            lines.push(format!(
-                "Commands without --context, such as kvctl del, go to {} from now on{before}.",
-                self.name
-            ));
+            lines.push(match &added.doubt {
+                Some(doubt) => format!("But {}.", doubt.warning()),
+                None => format!(
+                    "Commands without --context, such as kvctl del, go to {} from now on{before}.",
+                    self.name
+                ),
+            });
         }
         let first = self.bundles().into_iter().next().unwrap_or_default();
         lines.push(format!(
             "Next, on each node with its own bundle:  kvd join {first} --start"
         ));
-        lines.push("Then:                                    kvctl health --wait 30s".to_owned());
+        let doubt = self.context.as_ref().and_then(|added| added.doubt.as_ref());
+        let flag = doubt.map_or_else(String::new, |_| format!("--context {} ", self.name));
+        lines.push(format!(
+            "Then:                                    kvctl {flag}health --wait 30s"
+        ));
         lines.extend(self.etcd_lines());
         lines.extend(self.http_line());
         lines.push(String::new());

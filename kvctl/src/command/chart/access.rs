@@ -28,7 +28,7 @@ pub(super) async fn session(global: &Global) -> Result<Session, Fault> {
                 "with your own CA, the jobs need the value adminCertificate",
             ));
         }
-        return Session::without_socket(global, &Memory::default());
+        return Session::new(global, &Memory::default());
     };
     let admin = Identity::Admin {
         cluster: find_cluster(&file, global).await?,

@@ -4,13 +4,10 @@ use std::path::{Path, PathBuf};
 
 use kvd_client::{events, node_dir};
 use kvd_timeline::NodeRecords;
-use raft_log::{MirroredFile, OsFs};
 
+use crate::connect::cluster_of_data;
 use crate::fault::Fault;
 use crate::output::Printer;
-
-/// The name and the first bytes of the file that binds a data directory to its cluster.
-const IDENTITY: (&str, [u8; 8]) = (node_dir::IDENTITY, *b"kvdident");
 
 /// What was read in the data directory of a node.
 pub(crate) struct DataDir {
@@ -37,15 +34,14 @@ impl DataDir {
             Fault::usage(error).with_help("give the path of the data directory that you mean")
         })?;
         let records = read_records(&data)?;
-        let (file, magic) = IDENTITY;
-        let binding = MirroredFile::binding_of(&OsFs, &data.join(file), magic);
-        if let Err(error) = &binding {
+        let cluster = cluster_of_data(&data);
+        if let Err(error) = &cluster {
             let path = path.display();
             printer.trace(format_args!("the cluster of {path} is not known: {error}"));
         }
         Ok(DataDir {
             path: path.to_owned(),
-            cluster: binding.ok().map(|binding| binding.cluster),
+            cluster: cluster.ok().map(|id| id.0),
             records,
         })
     }

@@ -188,7 +188,7 @@ fn directories_that_do_not_belong_together_are_refused() {
         (&[&dir, &foreign], "belong to different clusters"),
         (&[&dir, &dir], "both belong to n1"),
     ] {
-        let mut line = vec!["why", "leader"];
+        let mut line = vec!["why", "leader", "--context", "test"];
         line.extend(dirs.iter().flat_map(|dir| ["--data-dir", dir.as_str()]));
         let refused = own.kvctl(&line).expect_code(2);
         assert!(refused.stderr.contains(words), "{}", refused.stderr);
