@@ -6,6 +6,7 @@ pub(super) mod debug;
 pub(super) mod events;
 pub(super) mod health;
 pub(super) mod latency;
+mod limits;
 pub(super) mod live;
 pub(super) mod ping;
 pub(super) mod records;

@@ -51,6 +51,8 @@ pub mod protocol;
 pub mod quota;
 pub mod rights;
 #[doc(hidden)]
+pub mod settings;
+#[doc(hidden)]
 pub mod share {
     pub use crate::quota::{Claim as Portion, Quotas as Shares};
 }

@@ -28,6 +28,7 @@ use crate::members::{MEMBER_EDITS_CEILING, MemberState};
 pub use crate::members::{MEMBERS_CEILING, MemberAddress};
 use crate::memory::MemoryStatus;
 use crate::rights::{Guard, OwnRights, RightsTable};
+use crate::settings::NodeSettings;
 use crate::wording::counted;
 use crate::{DecodeError, codec};
 
@@ -464,6 +465,37 @@ pub enum Request {
     },
     /// Asks for the setting `limits.leases` of this node. Response: [`Response::LeaseLimit`].
     LeaseLimit,
+    /// Reads keys, and from the same state their leases. Response: [`Response::PastWithLeases`] for a
+    /// past revision, and otherwise [`Response::RangeWithLeases`].
+    ReadWithLeases {
+        /// The state that is read.
+        source: ReadSource,
+        /// How recent the answer must be.
+        consistency: Consistency,
+        /// What to read.
+        query: RangeQuery,
+        /// How long the client waits for the response.
+        timeout_ms: u32,
+    },
+    /// Asks for the listeners and limits of this node. Response: [`Response::Settings`].
+    Settings,
+    /// Asks for [`RightsTable::holds_users`] in the state of this node. Response:
+    /// [`Response::HoldsUsers`].
+    HoldsUsers,
+}
+
+/// The state that a [`Request::ReadWithLeases`] reads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum ReadSource {
+    /// As for [`Request::Read`].
+    Present,
+    /// As for [`Request::ReadAt`], with this revision.
+    Past(u64),
+    /// As for [`Request::Scan`].
+    FirstPage,
+    /// As for [`Request::ScanOn`]. The consistency and the timeout are ignored.
+    NextPage,
 }
 
 impl Request {
@@ -783,6 +815,33 @@ pub enum Response {
         /// The node grants no lease while the cluster has this many.
         leases: u64,
     },
+    /// To [`Request::ReadWithLeases`].
+    RangeWithLeases {
+        /// The keys, or their count.
+        result: RangeResult,
+        /// Index of the last entry that the node had applied.
+        applied: u64,
+        /// The answer may be stale, because the request asked for [`Consistency::Local`].
+        local: bool,
+        /// The lease of each key; 0 for none.
+        #[serde(deserialize_with = "vec_at_most::<_, _, ANSWER_ITEMS_CEILING>")]
+        leases: Vec<u64>,
+    },
+    /// To [`Request::ReadWithLeases`] of a past revision.
+    PastWithLeases {
+        /// The keys, in order.
+        #[serde(deserialize_with = "vec_at_most::<_, _, ANSWER_ITEMS_CEILING>")]
+        items: Vec<KeyValue>,
+        /// The next page begins after this key. `None` on the last page.
+        after: Option<Bytes>,
+        /// The lease that each key had then; 0 for none.
+        #[serde(deserialize_with = "vec_at_most::<_, _, ANSWER_ITEMS_CEILING>")]
+        leases: Vec<u64>,
+    },
+    /// To [`Request::Settings`].
+    Settings(Box<NodeSettings>),
+    /// To [`Request::HoldsUsers`].
+    HoldsUsers(bool),
 }
 
 /// The alarm about lines of one cluster that run at the same time. Each has a name and nodes.

@@ -7,7 +7,7 @@ use crate::auth::Operation;
 use crate::command::KeyRange;
 use crate::control::NodeOrder;
 use crate::feature::Feature;
-use crate::protocol::{Consistency, Request};
+use crate::protocol::{Consistency, ReadSource, Request};
 
 #[cfg(test)]
 mod tests;
@@ -113,6 +113,21 @@ impl Request {
             Request::ScanOn { query } => row(Read, Feature::VIEWS, Nothing)
                 .reading(&query.range)
                 .counted(Kind::Read),
+            Request::ReadWithLeases {
+                source,
+                consistency,
+                query,
+                ..
+            } => {
+                let needs = if *source == ReadSource::NextPage {
+                    Nothing
+                } else {
+                    state(*consistency)
+                };
+                row(Read, Feature::KEY_LEASES, needs)
+                    .reading(&query.range)
+                    .counted(Kind::Read)
+            }
             Request::Ask { consistency, .. } => row(Read, Feature::BASE, state(*consistency))
                 .reading(&KeyRange::All)
                 .counted(Kind::Read),
@@ -143,6 +158,8 @@ impl Request {
             Request::Concerns => row(Status, Feature::EVENTS, Nothing),
             Request::Memory => row(Status, Feature::ACCOUNT, Nothing),
             Request::LeaseLimit => row(Status, Feature::LEASE_LIMIT, Nothing),
+            Request::HoldsUsers => row(Status, Feature::VERSION_10, Nothing),
+            Request::Settings => row(Status, Feature::SHARED_SETTINGS, Nothing).by(Part::Survey),
             Request::Line => row(Status, Feature::CALLS, Nothing),
             Request::Events { .. } => row(Status, Feature::EVENTS, Nothing).by(Part::Events),
             // The other member decides the rights for each request in the tunnel.

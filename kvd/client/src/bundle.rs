@@ -6,6 +6,7 @@
 
 mod token;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::File;
 use std::io::{self, Read};
@@ -27,9 +28,10 @@ pub use token::TOKEN_PREFIX;
 
 /// First word of the file.
 const MAGIC: &str = "kvd-bundle";
-/// The highest version that this program reads, and the version of bundles that close plain HTTP. An
-/// older node would leave it open.
-const VERSION: u32 = 5;
+/// The highest version that this program reads, and the version of bundles with limits.
+const VERSION: u32 = 6;
+/// Version of bundles that close plain HTTP. An older node would leave it open.
+const CLOSED_VERSION: u32 = 5;
 /// Version of bundles with an etcd address or with revoked clients.
 const REVOKED_VERSION: u32 = 4;
 /// Version of bundles with other [`JoinTerms`].
@@ -82,6 +84,9 @@ pub struct JoinTerms {
     pub etcd: Option<SocketAddr>,
     /// The clients that the replicated table denies, if there are any.
     pub revoked: Option<RevokedTerms>,
+    /// The limits that the members share, by their keys in `[limits]`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub limits: BTreeMap<String, u64>,
 }
 
 /// The clients that a new node refuses until it has the table itself.
@@ -255,13 +260,14 @@ impl Bundle {
             why: error.to_string(),
         })?;
         let version = match self.later {
+            _ if !terms.limits.is_empty() => VERSION,
             _ if terms
                 .revoked
                 .iter()
                 .flat_map(|it| &it.entries)
                 .any(|it| it == Denials::HTTP_CLOSED) =>
             {
-                VERSION
+                CLOSED_VERSION
             }
             _ if terms.revoked.is_some() || terms.etcd.is_some() => REVOKED_VERSION,
             _ if !terms.is_empty() => TERMS_VERSION,
@@ -601,14 +607,29 @@ mod tests {
     }
 
     #[test]
+    fn only_a_bundle_with_limits_is_of_version_6() {
+        let mut terms = JoinTerms::default();
+        terms.revoked.get_or_insert_default().entries = vec![Denials::HTTP_CLOSED.to_owned()];
+        let text = bundle().encode_with(&terms).unwrap();
+        assert!(
+            text.starts_with("kvd-bundle 5\n") && !text.contains("limits"),
+            "{text}"
+        );
+        terms.limits.insert("value_bytes".to_owned(), 2 << 20);
+        let text = bundle().encode_with(&terms).unwrap();
+        assert!(text.starts_with("kvd-bundle 6\n"), "{text}");
+        assert_eq!(Bundle::decode_with_terms(&text).unwrap(), (bundle(), terms));
+    }
+
+    #[test]
     fn a_newer_bundle_is_named_and_not_called_damaged() {
         let text = bundle()
             .encode()
             .unwrap()
-            .replacen("kvd-bundle 1", "kvd-bundle 6", 1);
+            .replacen("kvd-bundle 1", "kvd-bundle 7", 1);
         assert!(matches!(
             Bundle::decode(&text),
-            Err(BundleError::Newer { found: 6 })
+            Err(BundleError::Newer { found: 7 })
         ));
         assert!(matches!(
             Bundle::decode("hello\n"),

@@ -43,6 +43,7 @@ mod find_members;
 mod grant;
 mod health;
 mod keeper;
+mod key_leases;
 mod keys;
 mod kv;
 mod leases;

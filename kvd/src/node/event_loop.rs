@@ -18,6 +18,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use kvd_api::cause::Phrase;
+use kvd_api::settings::NodeSettings;
 use kvd_core::driver::Note;
 use kvd_store::machine::Machines;
 use raft_net::NetEvent;
@@ -130,6 +131,7 @@ struct EventLoop {
     certificates: Certificates,
     revocations: Revocations,
     owner: Owner,
+    settings: NodeSettings,
     /// When an orderly stop that has begun is over at the latest.
     stopping: Option<tokio::time::Instant>,
     /// Why the node stops, if its state has outgrown its memory.

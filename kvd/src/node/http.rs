@@ -45,7 +45,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
+use axum::http::{HeaderMap, HeaderName, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response as HttpResponse};
 use axum::routing::{delete, get, post};
 use axum::{Json, Router};
@@ -55,7 +55,7 @@ use kvd_api::auth::{Operation, Principal};
 use kvd_api::cause::Phrase;
 use kvd_api::command::RangeQuery;
 use kvd_api::health::{Health, assess};
-use kvd_api::protocol::{Consistency, Refusal, Request, Response};
+use kvd_api::protocol::{Consistency, ReadSource, Refusal, Request, Response};
 use kvd_api::rights::Denials;
 use kvd_api::status::NodeStatus;
 use kvd_core::driver::answer_bytes;
@@ -92,6 +92,9 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 /// Seconds that a client should wait before it tries again.
 const RETRY_AFTER_S: &str = "1";
+
+/// The header with the lease of the key that was read; 0 for none.
+const LEASE: HeaderName = HeaderName::from_static("kvd-lease");
 
 /// A control character takes six bytes in JSON.
 const JSON_GROWTH: usize = 6;
@@ -241,28 +244,19 @@ fn read_request(target: Target) -> Result<Request, String> {
         return Err("after needs ?prefix".to_owned());
     }
     let mut consistency = Consistency::Linearizable;
-    let mut revision = None;
+    let mut source = ReadSource::Present;
     for (name, value) in target.parameters {
         match name.as_str() {
             "consistency" => consistency = conditions::consistency(&value)?,
-            "rev" => revision = Some(number("rev", &value)?),
+            "rev" => source = ReadSource::Past(number("rev", &value)?),
             _ => return Err(unknown(&name, "consistency, rev=N, prefix, key=KEY")),
         }
     }
-    let query = RangeQuery::key(target.key);
-    let timeout_ms = TIMEOUT_MS;
-    Ok(match revision {
-        None => Request::Read {
-            consistency,
-            query,
-            timeout_ms,
-        },
-        Some(revision) => Request::ReadAt {
-            revision,
-            consistency,
-            query,
-            timeout_ms,
-        },
+    Ok(Request::ReadWithLeases {
+        source,
+        consistency,
+        query: RangeQuery::key(target.key),
+        timeout_ms: TIMEOUT_MS,
     })
 }
 
@@ -275,27 +269,28 @@ async fn get_key(endpoint: Endpoint, uri: Uri, headers: HeaderMap) -> HttpRespon
         Ok(request) => request,
         Err(why) => return bad_request(&why),
     };
-    let response = if let Request::ReadAt { .. } = request {
+    let response = if let Request::ReadWithLeases {
+        source: ReadSource::Past(_),
+        ..
+    } = request
+    {
         endpoint.ask_with_history(request).await
     } else {
         endpoint.ask(request).await
     };
-    let items = if let Response::Past { items, .. } = response {
-        items
-    } else {
-        let Response::Range { result, .. } = response else {
-            return refused(response);
-        };
-        result.items
+    let (items, leases) = match response {
+        Response::PastWithLeases { items, leases, .. } => (items, leases),
+        Response::RangeWithLeases { result, leases, .. } => (result.items, leases),
+        _ => return refused(response),
     };
-    let Some(found) = items.into_iter().next() else {
+    let Some((found, lease)) = items.into_iter().zip(leases).next() else {
         return absent();
     };
     let tag = etag(found.mod_revision);
     let instead = instead_of_value(&headers, &tag);
     let tag = [(header::ETAG, tag)];
     match instead {
-        None => (tag, found.value).into_response(),
+        None => (tag, [(LEASE, lease)], found.value).into_response(),
         Some(code @ StatusCode::NOT_MODIFIED) => (code, tag).into_response(),
         Some(code) => (code, tag, "the key has another ETag\n").into_response(),
     }
@@ -396,7 +391,7 @@ impl Endpoint {
             }
             sleep(PAUSE).await;
             if let Request::Write { timeout_ms, .. }
-            | Request::ReadAt { timeout_ms, .. }
+            | Request::ReadWithLeases { timeout_ms, .. }
             | Request::Leases { timeout_ms, .. }
             | Request::Watch { timeout_ms, .. }
             | Request::WatchAuthors { timeout_ms, .. } = &mut request

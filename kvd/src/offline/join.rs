@@ -191,7 +191,7 @@ pub(crate) fn join_with(
         notes,
     } = Settings::new(
         bundle,
-        terms.etcd,
+        terms,
         home,
         &places,
         former.as_deref(),

@@ -3,6 +3,7 @@
 mod catch_up;
 mod kill;
 mod learner_bundles;
+mod likeness;
 mod lost_disk;
 mod moves;
 mod quorum;

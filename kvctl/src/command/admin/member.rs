@@ -4,8 +4,9 @@ mod awaited;
 mod entry;
 mod expiry;
 mod hosts;
-mod http_ports;
+mod likeness;
 mod new_node;
+mod ports;
 mod remaining;
 mod repeated;
 pub(crate) mod token;
@@ -315,10 +316,11 @@ async fn join(
         return Ok(Answer::done(changed));
     }
     if identity.id.is_empty() {
+        likeness::inherit(&mut new, &table, global, session).await;
         let bundles = new_node::bundles(&new, args, global, client, &table, session).await?;
         expiry::lift(client, &new).await?;
         let terms = new_node::terms(session, &new).await?;
-        new_node::write_bundles(&new, &bundles, &terms, &args.extras.to_extras())?;
+        new_node::write_bundles(&new, &bundles, &terms)?;
     }
     let entered = entry.carry_out(client).await;
     changed.after = entered.map_err(|fault| new_node::remove_bundles(&new, fault))?;

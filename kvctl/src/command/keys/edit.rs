@@ -1,5 +1,5 @@
 //! `kvctl edit`: opens a value in the user's editor, and writes it back if nobody else has changed
-//! it.
+//! it. The key keeps its lease.
 
 use std::ffi::OsString;
 use std::io::Write as _;
@@ -10,7 +10,7 @@ use kvd_api::command::{CmpOp, KeyValue, Op, RangeQuery, Test};
 use kvd_client::client::Client;
 use tempfile::NamedTempFile;
 
-use super::set::{self, conditional};
+use super::set::{self, conditional, with_lease};
 use crate::command::{Answer, argument, shown};
 use crate::connect::Session;
 use crate::document::keys::Unchanged;
@@ -36,8 +36,9 @@ pub(crate) async fn run(key: OsString, session: &Session) -> Result<Answer, Faul
 }
 
 async fn edit(client: &Client, key: &Bytes, session: &Session) -> Result<Answer, Fault> {
-    let found = client.read(RangeQuery::key(key.clone()), session.consistency);
-    let before = found.await?.result.items.into_iter().next();
+    let found = client.read_with_leases(RangeQuery::key(key.clone()), session.consistency);
+    let (found, leases) = found.await?;
+    let before = found.result.items.into_iter().next();
     let old = before.as_ref().map_or(&b""[..], |item| &item.value);
     let mut file = private_file(old)?;
     open_editor(&file)?;
@@ -54,18 +55,25 @@ async fn edit(client: &Client, key: &Bytes, session: &Session) -> Result<Answer,
             &session.printer,
         ));
     }
-    let written = write(client, key, before.as_ref(), new.into(), session).await;
+    if before.is_some() && leases.is_none() {
+        session
+            .printer
+            .note("note: this node runs an older release: if the key has a lease, it loses it");
+    }
+    let lease = leases.into_iter().flatten().find(|lease| *lease != 0);
+    let written = write(client, key, before.as_ref(), lease, new.into(), session).await;
     written.map_err(|fault| {
         file.disable_cleanup(true);
         fault.with_known(format!("your text is in {}", file.path().display()))
     })
 }
 
-/// Writes the new value unless the key has changed meanwhile.
+/// Writes the new value unless the key has changed meanwhile. Only a write changes its lease.
 async fn write(
     client: &Client,
     key: &Bytes,
     before: Option<&KeyValue>,
+    lease: Option<u64>,
     value: Bytes,
     session: &Session,
 ) -> Result<Answer, Fault> {
@@ -78,7 +86,11 @@ async fn write(
         value,
         want_previous: false,
     };
-    let result = client.write(conditional(key, test, put)).await?;
+    let command = match lease {
+        Some(_) => with_lease(key, Some(test), put, lease, None),
+        None => conditional(key, test, put),
+    };
+    let result = client.write(command).await?;
     set::answer(key, result, session.printer.quiet)
 }
 

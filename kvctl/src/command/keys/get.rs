@@ -9,8 +9,10 @@ use kvd_client::text::documents::{Item, Key};
 use serde_json::Value;
 
 use super::range::range;
-use crate::cli::GetArgs;
-use crate::command::{Answer, argument, read_all, shown, trace_local_read};
+use crate::cli::{Format, GetArgs};
+use crate::command::{
+    Answer, argument, read_all, shown, trace_local_read, unexpected_answer, warn_mixed_pages,
+};
 use crate::connect::Session;
 use crate::document::Document as _;
 use crate::document::failure::ErrorKind;
@@ -19,6 +21,9 @@ use crate::escape::printable;
 use crate::fault::Fault;
 
 use crate::output::{View, record};
+
+/// The lease of each key that was read, or 0 for none. Nodes up to release 0.1.4 do not tell it.
+type Leases = Option<Vec<u64>>;
 
 pub(crate) async fn run(args: GetArgs, session: &Session) -> Result<Answer, Fault> {
     let key = argument(args.key);
@@ -29,18 +34,25 @@ pub(crate) async fn run(args: GetArgs, session: &Session) -> Result<Answer, Faul
         ..RangeQuery::new(range(&key, args.prefix, args.range)?)
     };
     let client = session.reader(args.node.as_deref()).await?;
+    let is_json = matches!(
+        session.printer.format,
+        Format::Json | Format::Jsonl | Format::Fields
+    );
     let answer = match args.rev {
         Some(revision) => read_at(session, &client, revision, query, args.limit).await,
-        None => read_all(session, &client, query, args.limit).await,
+        None if args.meta || is_json => read_with_leases(session, &client, query, args.limit).await,
+        None => read_all(session, &client, query, args.limit)
+            .await
+            .map(|answer| (answer, None)),
     };
     client.close().await;
-    let answer = answer?;
+    let (answer, leases) = answer?;
     trace_local_read(&answer, &session.printer);
     if args.count {
         return Ok(Answer::done(Count::of(&answer)));
     }
     if one && !args.meta && !args.keys {
-        return value_of(&key, args.default, answer);
+        return value_of(&key, args.default, answer, lease_at(&leases, 0));
     }
     if one && answer.result.items.is_empty() {
         return Err(absent(&key));
@@ -49,7 +61,43 @@ pub(crate) async fn run(args: GetArgs, session: &Session) -> Result<Answer, Faul
         values: !args.keys,
         meta: args.meta,
     };
-    Ok(Answer::done(Items { answer, fields }))
+    Ok(Answer::done(Items {
+        answer,
+        leases,
+        fields,
+    }))
+}
+
+/// Reads all pages of the present state, up to `limit` keys.
+async fn read_with_leases(
+    session: &Session,
+    client: &Client,
+    query: RangeQuery,
+    limit: Option<u64>,
+) -> Result<(ReadAnswer, Leases), Fault> {
+    let mut pages = client
+        .pages(query, session.consistency, limit)
+        .with_leases();
+    let mut answer = pages.next().await?.ok_or_else(unexpected_answer)?;
+    warn_mixed_pages(&pages, &session.printer);
+    let mut leases = pages.leases().map(<[u64]>::to_vec);
+    while let Some(page) = pages.next().await? {
+        answer.result.items.extend(page.result.items);
+        append(&mut leases, pages.leases());
+    }
+    Ok((answer, leases))
+}
+
+/// Adds the leases of a further page. If one page lacks them, none are shown.
+fn append(leases: &mut Leases, page: Option<&[u64]>) {
+    match (leases.as_mut(), page) {
+        (Some(leases), Some(page)) => leases.extend(page),
+        _ => *leases = None,
+    }
+}
+
+fn lease_at(leases: &Leases, position: usize) -> Option<u64> {
+    leases.as_ref()?.get(position).copied()
 }
 
 /// Reads all pages of a past revision, up to `limit` keys.
@@ -59,24 +107,26 @@ async fn read_at(
     revision: u64,
     mut query: RangeQuery,
     limit: Option<u64>,
-) -> Result<ReadAnswer, Fault> {
+) -> Result<(ReadAnswer, Leases), Fault> {
     let limit = limit.map_or(usize::MAX, |limit| {
         usize::try_from(limit).unwrap_or(usize::MAX)
     });
     // Past revisions are counted by reading the keys.
     query.keys_only |= query.count_only;
     let mut items = Vec::new();
+    let mut leases = Some(Vec::new());
     loop {
-        let page = client.read_at(revision, query.clone(), session.consistency);
-        let (page, after) = page.await?;
+        let page = client.read_at_with_leases(revision, query.clone(), session.consistency);
+        let ((page, after), of_page) = page.await?;
         items.extend(page);
+        append(&mut leases, of_page.as_deref());
         if after.is_none() || items.len() >= limit {
             break;
         }
         query.after = after;
     }
     items.truncate(limit);
-    Ok(ReadAnswer {
+    let answer = ReadAnswer {
         result: RangeResult {
             count: items.len() as u64,
             items,
@@ -85,7 +135,8 @@ async fn read_at(
         },
         applied: 0,
         local: false,
-    })
+    };
+    Ok((answer, leases))
 }
 
 fn absent(key: &[u8]) -> Fault {
@@ -93,13 +144,18 @@ fn absent(key: &[u8]) -> Fault {
         .with_kind(ErrorKind::NoSuchKey { key: key.into() })
 }
 
-fn value_of(key: &Bytes, default: Option<OsString>, answer: ReadAnswer) -> Result<Answer, Fault> {
+fn value_of(
+    key: &Bytes,
+    default: Option<OsString>,
+    answer: ReadAnswer,
+    lease: Option<u64>,
+) -> Result<Answer, Fault> {
     let (revision, local) = (answer.result.revision, answer.local);
     let item = answer.result.items.into_iter().next();
     match (item, default) {
         (Some(item), _) => Ok(Answer::done(OneValue {
             value: item.value.clone(),
-            item: Some(item),
+            item: Some(Item::with_lease(&item, lease)),
             revision,
             local,
         })),
@@ -116,7 +172,7 @@ fn value_of(key: &Bytes, default: Option<OsString>, answer: ReadAnswer) -> Resul
 /// The value of one key, which is printed without escapes so that it can be piped.
 struct OneValue {
     value: Bytes,
-    item: Option<KeyValue>,
+    item: Option<Item>,
     revision: u64,
     local: bool,
 }
@@ -140,7 +196,7 @@ impl View for OneValue {
         let (revision, local) = (self.revision, self.local);
         match &self.item {
             Some(item) => keys::FoundValue {
-                item: item.into(),
+                item: item.clone(),
                 revision,
                 local,
             }
@@ -202,11 +258,19 @@ pub(crate) struct Fields {
 /// Several keys.
 pub(crate) struct Items {
     pub(crate) answer: ReadAnswer,
+    pub(crate) leases: Leases,
     pub(crate) fields: Fields,
 }
 
 impl Items {
-    fn line(&self, item: &KeyValue) -> Vec<u8> {
+    /// The keys, each with its lease if that is known.
+    fn items(&self) -> impl Iterator<Item = (&KeyValue, Option<u64>)> {
+        let items = self.answer.result.items.iter().enumerate();
+        items.map(|(position, item)| (item, lease_at(&self.leases, position)))
+    }
+
+    fn line(&self, item: &KeyValue, lease: Option<u64>) -> Vec<u8> {
+        let lease = lease.map_or_else(|| "-".to_owned(), |lease| lease.to_string());
         let numbers =
             [item.version, item.create_revision, item.mod_revision].map(|n| n.to_string());
         let mut fields: Vec<&[u8]> = vec![&item.key];
@@ -214,7 +278,7 @@ impl Items {
             fields.push(&item.value);
         }
         if self.fields.meta {
-            fields.extend(numbers.iter().map(String::as_bytes));
+            fields.extend(numbers.iter().chain([&lease]).map(String::as_bytes));
         }
         record(fields)
     }
@@ -225,33 +289,36 @@ impl View for Items {
         let mut text = Vec::new();
         if self.fields.meta {
             let value = if self.fields.values { "\tVALUE" } else { "" };
-            text.extend_from_slice(format!("KEY{value}\tVERSION\tCREATED\tMODIFIED\n").as_bytes());
+            text.extend_from_slice(
+                format!("KEY{value}\tVERSION\tCREATED\tMODIFIED\tLEASE\n").as_bytes(),
+            );
         }
         text.extend(self.plain());
         text
     }
 
     fn plain(&self) -> Vec<u8> {
-        self.answer
-            .result
-            .items
-            .iter()
-            .flat_map(|item| self.line(item))
+        self.items()
+            .flat_map(|(item, lease)| self.line(item, lease))
             .collect()
     }
 
     fn json(&self) -> Value {
         let (revision, local) = (self.answer.result.revision, self.answer.local);
-        let items = self.answer.result.items.iter();
+        let items = self.items();
         match self.fields.values {
             true => keys::Items {
-                items: items.map(Item::from).collect(),
+                items: items
+                    .map(|(item, lease)| Item::with_lease(item, lease))
+                    .collect(),
                 revision,
                 local,
             }
             .to_json(),
             false => keys::Keys {
-                items: items.map(Key::from).collect(),
+                items: items
+                    .map(|(item, lease)| Key::with_lease(item, lease))
+                    .collect(),
                 revision,
                 local,
             }

@@ -33,5 +33,9 @@ pub(crate) async fn run(args: LsArgs, session: &Session) -> Result<Answer, Fault
         values: false,
         meta: false,
     };
-    Ok(Answer::done(Items { answer, fields }))
+    Ok(Answer::done(Items {
+        answer,
+        leases: None,
+        fields,
+    }))
 }

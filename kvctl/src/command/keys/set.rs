@@ -184,7 +184,7 @@ pub(crate) fn answer(key: &Bytes, result: CommandResult, quiet: bool) -> Result<
 }
 
 /// Like [`conditional`], for a write that belongs to a lease, or requires a lock.
-fn with_lease(
+pub(super) fn with_lease(
     key: &Bytes,
     test: Option<Test>,
     put: Op,

@@ -46,14 +46,13 @@ impl Checked {
         }
     }
 
-    /// A cluster that has answered a read.
+    /// A cluster that has answered a read. `unmet` is why it does not meet `--require-all`.
     fn serving(
         status: &Status,
         trust: Trust,
         open_door: Option<String>,
-        require_all: bool,
+        unmet: Option<String>,
     ) -> Checked {
-        let unmet = require_all.then(|| unmet(status)).flatten();
         let mut parts = vec![status.health.to_string()];
         parts.extend(unmet.clone());
         parts.extend(status.warnings());
@@ -108,11 +107,18 @@ async fn check_once(session: &Session, budget: Duration, require_all: bool) -> C
         None => serves(&client).await,
         Some(cause) => Err(outage(cause, &status)),
     };
+    let unmet = if require_all && served.is_ok() {
+        pending_replacement(&client, &status)
+            .await
+            .or_else(|| unmet(&status))
+    } else {
+        None
+    };
     let open_door = find_open_door(&client, &status.cluster_status).await;
     client.close().await;
     let trust = Trust::of(&status.survey).seen_from(session);
     match served {
-        Ok(()) => Checked::serving(&status, trust, open_door, require_all),
+        Ok(()) => Checked::serving(&status, trust, open_door, unmet),
         Err(why) => Checked::unavailable(&why),
     }
 }
@@ -154,6 +160,30 @@ fn outage(cause: &str, status: &Status) -> String {
         parts.push(MAJORITY_LOST.to_owned());
     }
     parts.join("; ")
+}
+
+/// Names a member that has not yet taken the place of another one, which the cluster thus still
+/// needs. The client has just read linearizably, so its node knows of every earlier replacement.
+async fn pending_replacement(client: &Client, status: &Status) -> Option<String> {
+    let members = match client.member_list().await {
+        Ok(table) => table.members,
+        Err(error) => return Some(format!("the members are not known: {error}")),
+    };
+    let pending = members.into_iter().find_map(|member| {
+        Some(format!(
+            "{} has not replaced {} yet",
+            member.address.name, member.replaces?
+        ))
+    });
+    // Until the joint configuration ends, writes need a majority of the former voters too.
+    let has_outgoing = |name: &String| {
+        let vitals = status.survey.vitals(name);
+        vitals.is_some_and(|vitals| !vitals.outgoing_voters.is_empty())
+    };
+    pending.or_else(|| {
+        let is_changing = status.survey.members.keys().any(has_outgoing);
+        is_changing.then(|| "the voters are changing".to_owned())
+    })
 }
 
 /// Why the cluster does not meet `--require-all`. A slow disk is no reason, and neither is a

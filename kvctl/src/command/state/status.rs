@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use kvd_api::health::{Health, Survey, grouped};
 use kvd_api::memory::MemoryStatus;
-use kvd_api::status::{NodeStatus, StorageState};
+use kvd_api::status::{NodeRole, NodeStatus, StorageState};
 use kvd_client::client::{Client, ClusterHealth, ClusterStatus, NodeReport};
 use serde_json::Value;
 
-use super::live;
+use super::{limits, live};
 use crate::cli::{StatusArgs, TopArgs};
 use crate::command::Answer;
 use crate::command::nodes::{check_answered, chosen};
@@ -65,6 +65,8 @@ pub(crate) struct Status {
     pub(crate) survey: Survey,
     pub(crate) cluster_status: ClusterStatus,
     pub(crate) memory: BTreeMap<String, MemoryStatus>,
+    /// The warnings about limits that differ between the members.
+    unlike_limits: Vec<String>,
 }
 
 const COLUMNS: [&str; 10] = [
@@ -87,7 +89,16 @@ impl Status {
                 text.push_str(", as far as the members could be asked");
             }
         }
+        // A removed node answers for a few more seconds.
+        for node in cluster
+            .status
+            .answers()
+            .filter(|node| node.role == NodeRole::Removed)
+        {
+            cluster.settings.remove(&node.name);
+        }
         Status {
+            unlike_limits: limits::differences(&cluster.settings),
             health: cluster.health,
             survey: cluster.survey,
             cluster_status: cluster.status,
@@ -192,6 +203,7 @@ impl Status {
         let mut warnings = self.health.problem_lines();
         warnings.extend(grouped(&self.survey.notes));
         warnings.extend(Trust::of(&self.survey).differences());
+        warnings.extend(self.unlike_limits.iter().cloned());
         warnings.extend(self.health.slow_lines());
         warnings.extend(self.health.missing_links.iter().cloned());
         // Halted nodes report the alarm about two lines themselves.

@@ -10,6 +10,7 @@ use kvd_api::protocol::{
     Concern, LINE_PROTOCOL, MemberAddress, Request, Response, SCAN_PROTOCOL, SURVEY_PROTOCOL,
     two_lines,
 };
+use kvd_api::settings::NodeSettings;
 use kvd_api::status::NodeStatus;
 use tokio::task::JoinSet;
 
@@ -251,6 +252,9 @@ pub struct Concerns {
     pub vitals: BTreeMap<String, Vitals>,
     /// The memory of the nodes by their names. Nodes of older releases are missing.
     pub memory: BTreeMap<String, MemoryStatus>,
+    /// The settings of the nodes by their names. Nodes of older releases are missing.
+    #[doc(hidden)]
+    pub settings: BTreeMap<String, NodeSettings>,
 }
 
 impl Concerns {
@@ -288,6 +292,7 @@ pub(crate) async fn concerns(
     let mut lines: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     let mut vitals = BTreeMap::new();
     let mut memory = BTreeMap::new();
+    let mut settings = BTreeMap::new();
     while let Some(told) = tasks.join_next().await {
         let told = told.expect("asking a node does not panic");
         let told = told.ok().flatten().unwrap_or_default();
@@ -297,6 +302,7 @@ pub(crate) async fn concerns(
         notes.extend(told.notes);
         vitals.extend(told.vitals);
         memory.extend(told.memory);
+        settings.extend(told.settings);
         for (line, nodes) in told.lines {
             lines.entry(line).or_default().extend(nodes);
         }
@@ -310,6 +316,7 @@ pub(crate) async fn concerns(
         lines,
         vitals,
         memory,
+        settings,
     }
 }
 
@@ -340,7 +347,13 @@ async fn ask_concerns(
     if link.protocol >= Request::Memory.row().protocol
         && let Ok(Response::Memory(told)) = ask(&mut link, Request::Memory).await
     {
-        memory.insert(greeting.node, *told);
+        memory.insert(greeting.node.clone(), *told);
+    }
+    let mut settings = BTreeMap::new();
+    if link.protocol >= Request::Settings.row().protocol
+        && let Ok(Response::Settings(told)) = ask(&mut link, Request::Settings).await
+    {
+        settings.insert(greeting.node, *told);
     }
     link.close().await;
     let Response::Concerns { concerns, notes } = answer else {
@@ -352,6 +365,7 @@ async fn ask_concerns(
         lines,
         vitals,
         memory,
+        settings,
     })
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use kvd_api::health::{Contact, Health, Survey, assess};
 use kvd_api::memory::MemoryStatus;
 use kvd_api::protocol::{Request, Response};
+use kvd_api::settings::NodeSettings;
 
 use super::dial::is_socket;
 use super::{Client, ClientError, ClusterStatus, Concerns, NodeReport, Reachability};
@@ -21,6 +22,9 @@ pub struct ClusterHealth {
     pub status: ClusterStatus,
     /// The memory of the nodes by their names. Nodes of older releases are missing.
     pub memory: BTreeMap<String, MemoryStatus>,
+    /// The settings of the nodes by their names. Nodes of older releases are missing.
+    #[doc(hidden)]
+    pub settings: BTreeMap<String, NodeSettings>,
 }
 
 impl ClusterHealth {
@@ -32,6 +36,7 @@ impl ClusterHealth {
             survey,
             status,
             memory: BTreeMap::new(),
+            settings: BTreeMap::new(),
         }
     }
 }
@@ -105,6 +110,7 @@ impl Client {
         }
         ClusterHealth {
             memory: told.memory,
+            settings: told.settings,
             ..ClusterHealth::new(status, survey)
         }
     }

@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use kvd_api::command::RangeQuery;
-use kvd_api::protocol::{Consistency, Refusal, Request, Response, SCAN_PROTOCOL};
+use kvd_api::feature::Feature;
+use kvd_api::protocol::{Consistency, ReadSource, Refusal, Request, Response, SCAN_PROTOCOL};
 
 use super::dial::{Target, ask, is_socket, reach};
+use super::key_leases::page_of;
 use super::link::Link;
-use super::{Client, ClientError, ReadAnswer, cluster_of, read_answer};
+use super::{Client, ClientError, ReadAnswer, cluster_of};
 
 /// The pages of one query. Created by [`Client::pages`].
 pub struct Pages {
@@ -17,6 +19,9 @@ pub struct Pages {
     /// The number of keys that are still to be read, if there is a limit.
     left: Option<u64>,
     source: Source,
+    wants_leases: bool,
+    /// The leases of the keys in the last page, if the node has told them.
+    leases: Option<Vec<u64>>,
 }
 
 /// The source of the next page.
@@ -46,7 +51,26 @@ impl Pages {
             consistency,
             left: limit,
             source: Source::Start,
+            wants_leases: false,
+            leases: None,
         }
+    }
+
+    /// Also reads the leases of the keys: see [`Pages::leases`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_leases(self) -> Pages {
+        Pages {
+            wants_leases: true,
+            ..self
+        }
+    }
+
+    /// The lease of each key in the last page, or 0 for none. Nodes up to release 0.1.4 do not tell it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn leases(&self) -> Option<&[u64]> {
+        self.leases.as_deref()
     }
 
     /// Whether pages may show different states, because the nodes belong to a release that cannot
@@ -75,13 +99,10 @@ impl Pages {
             Source::Start => self.first().await?,
             Source::Loose => {
                 self.source = Source::Loose;
-                self.client
-                    .read(self.query.clone(), self.consistency)
-                    .await?
+                self.read().await?
             }
             Source::Held(mut link) => {
-                let query = self.query.clone();
-                let page = self.ask(&mut link, Request::ScanOn { query }).await?;
+                let page = self.scan(&mut link, ReadSource::NextPage).await?;
                 self.source = Source::Held(link);
                 page
             }
@@ -101,10 +122,7 @@ impl Pages {
     /// Most results fit into one page, which needs no kept state. If there are more pages, the
     /// first one is read again from a state that a node keeps.
     async fn first(&mut self) -> Result<ReadAnswer, ClientError> {
-        let page = self
-            .client
-            .read(self.query.clone(), self.consistency)
-            .await?;
+        let page = self.read().await?;
         let is_cut = self
             .left
             .is_some_and(|left| page.result.items.len() as u64 >= left);
@@ -117,12 +135,7 @@ impl Pages {
             self.source = Source::Loose;
             return Ok(page);
         }
-        let scan = Request::Scan {
-            consistency: self.consistency,
-            query: self.query.clone(),
-            timeout_ms: u32::try_from(self.timeout().as_millis()).unwrap_or(u32::MAX),
-        };
-        let page = self.ask(&mut link, scan).await?;
+        let page = self.scan(&mut link, ReadSource::FirstPage).await?;
         self.source = Source::Held(link);
         Ok(page)
     }
@@ -131,7 +144,45 @@ impl Pages {
         self.client.options.timeout
     }
 
-    async fn ask(&self, link: &mut Link, request: Request) -> Result<ReadAnswer, ClientError> {
+    /// Reads a page from the present state.
+    async fn read(&mut self) -> Result<ReadAnswer, ClientError> {
+        let query = self.query.clone();
+        if !self.wants_leases {
+            return self.client.read(query, self.consistency).await;
+        }
+        let (page, leases) = self
+            .client
+            .read_with_leases(query, self.consistency)
+            .await?;
+        self.leases = leases;
+        Ok(page)
+    }
+
+    /// Reads the first or the next page from the state that the node keeps for this link.
+    async fn scan(
+        &mut self,
+        link: &mut Link,
+        source: ReadSource,
+    ) -> Result<ReadAnswer, ClientError> {
+        let consistency = self.consistency;
+        let query = self.query.clone();
+        let timeout_ms = u32::try_from(self.timeout().as_millis()).unwrap_or(u32::MAX);
+        let request = if self.wants_leases && link.protocol >= Feature::KEY_LEASES.client {
+            Request::ReadWithLeases {
+                source,
+                consistency,
+                query,
+                timeout_ms,
+            }
+        } else if source == ReadSource::FirstPage {
+            Request::Scan {
+                consistency,
+                query,
+                timeout_ms,
+            }
+        } else {
+            Request::ScanOn { query }
+        };
         let interrupted = |why| ClientError::Interrupted { why };
         let answer = tokio::time::timeout(self.timeout(), ask(link, request)).await;
         let answer = answer.map_err(|_| interrupted("no answer in time".to_owned()))?;
@@ -142,7 +193,9 @@ impl Pages {
         if let Response::Refused(refusal) = answer {
             return Err(ClientError::Refused(refusal));
         }
-        read_answer(answer)
+        let (page, leases) = page_of(answer)?;
+        self.leases = leases;
+        Ok(page)
     }
 }
 

@@ -27,7 +27,7 @@ use kvd_api::command::{Command, Custom, KeyRange, RangeQuery, command_crc};
 use kvd_api::envelope::SessionRef;
 use kvd_api::history::WatchQuery;
 use kvd_api::protocol::{
-    Consistency, MemberAddress, Outcome, Refusal, Request, RequestFrame, Response,
+    Consistency, MemberAddress, Outcome, ReadSource, Refusal, Request, RequestFrame, Response,
 };
 
 use super::collections::{NumberMap, SortedQueue};
@@ -79,6 +79,12 @@ pub(crate) enum Call {
         consistency: Consistency,
         query: RangeQuery,
     },
+    /// A read that also tells the leases of the keys.
+    ReadWithLeases {
+        source: ReadSource,
+        consistency: Consistency,
+        query: RangeQuery,
+    },
     /// Waits for changes, at most this long.
     Watch {
         query: WatchQuery,
@@ -102,7 +108,9 @@ impl Call {
         match self {
             Call::Write { command } | Call::NamedWrite { command, .. } => command.len(),
             Call::Question { question, .. } => question.machine.len() + question.command.len(),
-            Call::Read { query, .. } | Call::ReadAt { query, .. } => {
+            Call::Read { query, .. }
+            | Call::ReadAt { query, .. }
+            | Call::ReadWithLeases { query, .. } => {
                 let after = query.after.as_ref().map_or(0, Bytes::len);
                 after + range_bytes(&query.range)
             }
@@ -140,6 +148,7 @@ impl Call {
             Call::Read { .. }
             | Call::Question { .. }
             | Call::ReadAt { .. }
+            | Call::ReadWithLeases { .. }
             | Call::Watch { .. }
             | Call::KeepLease { .. }
             | Call::Leases { .. } => false,
@@ -264,6 +273,7 @@ impl Requests {
             | Call::Read { .. }
             | Call::Question { .. }
             | Call::ReadAt { .. }
+            | Call::ReadWithLeases { .. }
             | Call::Watch { .. }
             | Call::KeepLease { .. }
             | Call::Leases { .. }
@@ -430,6 +440,16 @@ impl Requests {
                 query,
             } => Request::ReadAt {
                 revision,
+                consistency,
+                query,
+                timeout_ms,
+            },
+            Call::ReadWithLeases {
+                source,
+                consistency,
+                query,
+            } => Request::ReadWithLeases {
+                source,
                 consistency,
                 query,
                 timeout_ms,

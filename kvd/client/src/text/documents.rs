@@ -47,16 +47,29 @@ pub struct Key {
     create_revision: u64,
     /// The revision of the last write to the key.
     mod_revision: u64,
+    /// Only from `get`: the id of the key's lease, or 0 if it has none. It is absent if a node of
+    /// release 0.1.4 or older has answered.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lease: Option<u64>,
 }
 
-impl From<&KeyValue> for Key {
-    fn from(item: &KeyValue) -> Key {
+impl Key {
+    /// A key with its lease, if that is known.
+    #[must_use]
+    pub fn with_lease(item: &KeyValue, lease: Option<u64>) -> Key {
         Key {
             key: item.key[..].into(),
             version: item.version,
             create_revision: item.create_revision,
             mod_revision: item.mod_revision,
+            lease,
         }
+    }
+}
+
+impl From<&KeyValue> for Key {
+    fn from(item: &KeyValue) -> Key {
+        Key::with_lease(item, None)
     }
 }
 
@@ -70,12 +83,20 @@ pub struct Item {
     value: Text,
 }
 
-impl From<&KeyValue> for Item {
-    fn from(item: &KeyValue) -> Item {
+impl Item {
+    /// A key with its value, and with its lease if that is known.
+    #[must_use]
+    pub fn with_lease(item: &KeyValue, lease: Option<u64>) -> Item {
         Item {
-            key: item.into(),
+            key: Key::with_lease(item, lease),
             value: item.value[..].into(),
         }
+    }
+}
+
+impl From<&KeyValue> for Item {
+    fn from(item: &KeyValue) -> Item {
+        Item::with_lease(item, None)
     }
 }
 

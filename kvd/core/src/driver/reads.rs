@@ -19,13 +19,14 @@ use kvd_api::cause::Limit;
 use kvd_api::command::RangeQuery;
 use kvd_api::protocol::{Consistency, Refusal, Response};
 use kvd_store::history::{NotKept, PastPage};
+use kvd_store::store::Store;
 use raft_core::{LogIndex, ReadId, ReadState, Storage as _};
 
 use self::backups::BackupOrder;
 use self::paced::{Paced, answer_bytes};
 use self::requester::Requester;
 use self::views::Views;
-use self::wanted::Wanted;
+use self::wanted::{KeyLeases, Wanted};
 use super::history;
 use super::memory::Budgets;
 use super::replica::Replica;
@@ -230,17 +231,17 @@ impl Reads {
         let applied = replica.store.applied_index();
         let who = read.by.principal.borrowed();
         let response = match &read.wanted {
-            Wanted::Range(query) => Response::Range {
-                result: replica.store.query(query),
-                applied,
-                local,
-            },
-            Wanted::FirstPage(query) => self.views.first_page(client, query, local, replica),
+            Wanted::Range(query, leases) => page(&replica.store, query, *leases, local),
+            Wanted::FirstPage(query, leases) => self
+                .views
+                .first_page(client, query, *leases, local, replica),
             // The last page ends its view, so it cannot be built twice.
-            Wanted::NextPage(_) if replica.readers.room == 0 => {
+            Wanted::NextPage(..) if replica.readers.room == 0 => {
                 return self.due.push_large(client, read);
             }
-            Wanted::NextPage(query) => self.views.next_page(client, query, replica),
+            Wanted::NextPage(query, leases) => {
+                self.views.next_page(client, query, *leases, replica)
+            }
             Wanted::Reply(question) => match replica.store.query_machine(question) {
                 Ok(reply) => Response::Replied {
                     reply,
@@ -267,7 +268,7 @@ impl Reads {
             Wanted::OwnRights => Response::OwnRights(Box::new(replica.store.rights().of(who))),
             Wanted::Everything => return self.begin_backup(client, id, replica),
             Wanted::View => return read.by.hand_view(replica),
-            Wanted::Past(revision, query) => past(*revision, query, replica),
+            Wanted::Past(revision, query, leases) => past(*revision, query, *leases, replica),
             Wanted::Leases { after, limit } => leases::list(who, *after, *limit, replica),
         };
         let bytes = answer_bytes(&response);
@@ -376,7 +377,7 @@ impl Reads {
         self.views.expire(replica);
         let now = replica.uptime();
         let is_late = |read: &Due| {
-            let has_timeout = !matches!(read.wanted, Wanted::NextPage(_));
+            let has_timeout = !matches!(read.wanted, Wanted::NextPage(..));
             has_timeout && read.deadline <= now && !replica.readers.older.contains(&read.by.client)
         };
         for read in self.due.take_large_if(is_late) {
@@ -416,11 +417,35 @@ impl Reads {
     }
 }
 
-fn past(revision: u64, query: &RangeQuery, replica: &Replica) -> Response {
+/// Reads one page of the store, or of a view of it.
+fn page(store: &Store, query: &RangeQuery, leases: KeyLeases, local: bool) -> Response {
+    let result = store.query(query);
+    let applied = store.applied_index();
+    match leases {
+        KeyLeases::Hidden => Response::Range {
+            result,
+            applied,
+            local,
+        },
+        KeyLeases::Shown => Response::RangeWithLeases {
+            leases: store.leases_at(result.revision, &result.items),
+            result,
+            applied,
+            local,
+        },
+    }
+}
+
+fn past(revision: u64, query: &RangeQuery, leases: KeyLeases, replica: &Replica) -> Response {
     if let Some(refusal) = history::without_history(replica) {
         return Response::Refused(refusal);
     }
     match replica.store.query_at(revision, query) {
+        Ok(PastPage { items, after }) if leases == KeyLeases::Shown => Response::PastWithLeases {
+            leases: replica.store.leases_at(revision, &items),
+            items,
+            after,
+        },
         Ok(PastPage { items, after }) => Response::Past { items, after },
         Err(NotKept { oldest, newest }) => Response::Refused(Refusal::NoSuchRevision {
             asked: revision,

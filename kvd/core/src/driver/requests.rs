@@ -229,6 +229,10 @@ impl Driver {
                 self.replica
                     .answer(client, id, Response::LeaseLimit { leases });
             }
+            Request::HoldsUsers => {
+                let holds_users = replica.store.rights().table().holds_users;
+                replica.answer(client, id, Response::HoldsUsers(holds_users));
+            }
             Request::Memory => {
                 let memory = Box::new(self.memory_status());
                 self.replica.answer(client, id, Response::Memory(memory));

@@ -83,6 +83,9 @@ impl EventLoop {
             snapshot_every_bytes: boot::snapshot_every_bytes(config),
         };
         driver.step(options.into());
+        self.settings.key_bytes = limits.key_bytes;
+        self.settings.value_bytes = limits.value_bytes;
+        self.settings.txn_ops = limits.txn_ops as u64;
         let (watchers, leases) = (config.watchers, config.leases);
         driver.step(Note::Coordination { watchers, leases }.into());
         self.shared

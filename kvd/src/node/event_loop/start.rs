@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use kvd_api::cause::Limit;
+use kvd_api::settings::NodeSettings;
 use kvd_store::machine::Machines;
 use raft_net::Endpoint;
 use rustix::process::{Resource, getrlimit};
@@ -198,11 +199,19 @@ impl EventLoop {
             .map_err(no_thread)?;
 
         let address = endpoint.local_addr();
+        let settings = NodeSettings {
+            http,
+            etcd: etcd.as_ref().map(|listener| listener.port.address),
+            key_bytes: config.limits.key_bytes,
+            value_bytes: config.limits.value_bytes,
+            request_bytes: config.limits.request_bytes,
+            txn_ops: config.limits.txn_ops as u64,
+        };
         // The receiver is `Node::start`, which waits for this.
         let _ = ready.send(Bound {
             address,
             http,
-            etcd: etcd.as_ref().map(|listener| listener.port.address),
+            etcd: settings.etcd,
             is_ready: etcd.as_ref().map(|it| it.port.is_ready.clone()),
             asker,
         });
@@ -246,6 +255,7 @@ impl EventLoop {
             certificates,
             revocations,
             owner: Owner::absent(),
+            settings,
             stopping: None,
             outgrown: None,
             removed_at: None,

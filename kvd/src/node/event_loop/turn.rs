@@ -161,6 +161,9 @@ impl EventLoop {
                 let seen = known.met.contains_key(member);
                 reply.send(Response::Seen { seen });
             }
+            (Part::Survey, Request::Settings) => {
+                reply.send(Response::Settings(Box::new(self.settings)));
+            }
             (Part::Survey, _) => {
                 let (survey, sources) = self.links.survey(&self.shared);
                 survey.answer(&sources, request, reply);

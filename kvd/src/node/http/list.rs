@@ -8,8 +8,8 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response as HttpResponse};
 use bytes::Bytes;
 use kvd_api::command::{ANSWER_ITEMS_CEILING, KeyRange, KeyValue, RangeQuery};
-use kvd_api::protocol::{Consistency, Refusal, Request, Response};
-use kvd_client::text::json::{key_only, key_value};
+use kvd_api::protocol::{Consistency, ReadSource, Refusal, Request, Response};
+use kvd_client::text::documents::{Item, Key};
 use serde_json::{Value, json};
 
 use super::conditions::{Parsed, consistency, flag, number, unknown};
@@ -34,6 +34,8 @@ struct Listing {
 
 struct Page {
     items: Vec<KeyValue>,
+    /// One for each item.
+    leases: Vec<u64>,
     revision: u64,
     /// The next page begins after this key.
     after: Option<Bytes>,
@@ -91,14 +93,17 @@ impl Listing {
     }
 
     fn json(&self, page: &Page) -> Value {
-        let item = match self.is_keys_only {
-            true => key_only,
-            false => key_value,
+        let item = |(item, lease): (&KeyValue, &u64)| {
+            if self.is_keys_only {
+                json!(Key::with_lease(item, Some(*lease)))
+            } else {
+                json!(Item::with_lease(item, Some(*lease)))
+            }
         };
         json!({
             "v": 1,
             "revision": page.revision,
-            "items": page.items.iter().map(item).collect::<Vec<_>>(),
+            "items": page.items.iter().zip(&page.leases).map(item).collect::<Vec<_>>(),
             "next": page.after.as_ref().map(|after| self.link(page.revision, after)),
         })
     }
@@ -143,13 +148,14 @@ async fn respond(endpoint: &Endpoint, listing: Listing, page: Page) -> HttpRespo
 }
 
 async fn present_page(endpoint: &Endpoint, listing: &Listing) -> Result<Page, Response> {
-    let request = Request::Read {
+    let request = Request::ReadWithLeases {
+        source: ReadSource::Present,
         consistency: listing.consistency,
         query: listing.query(),
         timeout_ms: TIMEOUT_MS,
     };
     let response = endpoint.ask(request).await;
-    let Response::Range { result, .. } = response else {
+    let Response::RangeWithLeases { result, leases, .. } = response else {
         return Err(response);
     };
     let last = result.items.last().filter(|_| result.more);
@@ -157,6 +163,7 @@ async fn present_page(endpoint: &Endpoint, listing: &Listing) -> Result<Page, Re
         after: last.map(|item| item.key.clone()),
         revision: result.revision,
         items: result.items,
+        leases,
     })
 }
 
@@ -165,18 +172,24 @@ async fn past_page(
     listing: &Listing,
     revision: u64,
 ) -> Result<Page, Response> {
-    let request = Request::ReadAt {
-        revision,
+    let request = Request::ReadWithLeases {
+        source: ReadSource::Past(revision),
         consistency: listing.consistency,
         query: listing.query(),
         timeout_ms: TIMEOUT_MS,
     };
     let response = endpoint.ask_with_history(request).await;
-    let Response::Past { items, after } = response else {
+    let Response::PastWithLeases {
+        items,
+        after,
+        leases,
+    } = response
+    else {
         return Err(response);
     };
     Ok(Page {
         items,
+        leases,
         revision,
         after,
     })

@@ -1,16 +1,18 @@
 //! Makes the configuration of a node that joins: from its bundle, from the former configuration of
 //! the machine, and from the state that it starts with.
 
-use std::net::SocketAddr;
+use std::collections::BTreeMap;
 use std::path::Path;
 
-use kvd_client::bundle::Bundle;
+use kvd_client::bundle::{Bundle, JoinTerms};
 use raft_net::Access;
 use toml::{Table, Value};
 
 use super::Home;
 use crate::config::unit::format_bytes;
-use crate::config::{Config, ConfigError, Places, SOCKET_PATH_BYTES_MAX, Sources, quoted};
+use crate::config::{
+    Config, ConfigError, LimitsConfig, Places, SOCKET_PATH_BYTES_MAX, Sources, quoted,
+};
 use crate::offline::restore::Longest;
 
 /// The sections that suit a machine and its work, whichever node runs there.
@@ -27,11 +29,10 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    /// `etcd` is the address for the etcd API in the bundle. `former` is the configuration file that
-    /// is in the way.
+    /// `former` is the configuration file that is in the way. The bundle and its `terms` come first.
     pub(super) fn new(
         bundle: &Bundle,
-        etcd: Option<SocketAddr>,
+        terms: &JoinTerms,
         home: Home<'_>,
         places: &Places,
         former: Option<&str>,
@@ -43,8 +44,8 @@ impl Settings {
             ..Sources::default()
         };
         let load = |more: &Table| {
-            let more = match etcd {
-                Some(listen) => with_setting(more.clone(), "etcd", "listen", &listen.to_string()),
+            let more = match terms.etcd {
+                Some(listen) => with_setting(more.clone(), "etcd", "listen", listen.to_string()),
                 None => more.clone(),
             };
             // The node could not start without it.
@@ -72,10 +73,31 @@ impl Settings {
             let names = names.join(" ");
             notes.push(format!("taken over from the former configuration: {names}"));
         }
+        let shared = missing_limits(&terms.limits, &made.1.limits);
+        if !shared.is_empty() {
+            let set = |table, (key, value): &(&str, Value)| {
+                with_setting(table, "limits", key, value.clone())
+            };
+            let alike = shared.iter().fold(more.clone(), set);
+            let lines: Vec<String> = shared
+                .iter()
+                .map(|(key, value)| format!("limits.{key} = {value}"))
+                .collect();
+            let lines = lines.join(", ");
+            match load(&alike) {
+                Ok(with) => {
+                    (made, more) = (with, alike);
+                    notes.push(format!("{lines}, as on the other members"));
+                }
+                Err(_) => notes.push(format!(
+                    "the other members have {lines}, which other settings do not allow: set that, and run kvd config check"
+                )),
+            }
+        }
         let limits = &made.1.limits;
         for (key, bytes) in longest.beyond(limits.key_bytes, limits.value_bytes) {
             let size = format_bytes(bytes);
-            let raised = with_setting(more.clone(), "limits", key, &size);
+            let raised = with_setting(more.clone(), "limits", key, size.as_str());
             let setting = format!("limits.{key} = \"{size}\"");
             match load(&raised) {
                 Ok(with) => {
@@ -94,6 +116,25 @@ impl Settings {
             notes,
         })
     }
+}
+
+/// The limits of the other members that this node does not have anyway, as values for the file.
+fn missing_limits(
+    shared: &BTreeMap<String, u64>,
+    own: &LimitsConfig,
+) -> Vec<(&'static str, Value)> {
+    let differing = |key, own: u64| shared.get(key).copied().filter(|limit| *limit != own);
+    let sizes = [
+        ("key_bytes", own.key_bytes),
+        ("value_bytes", own.value_bytes),
+        ("request_bytes", own.request_bytes),
+    ];
+    let sizes = sizes
+        .into_iter()
+        .filter_map(|(key, own)| Some((key, format_bytes(differing(key, own)?).into())));
+    let steps = differing("txn_ops", own.txn_ops as u64);
+    let steps = steps.map(|steps| ("txn_ops", i64::try_from(steps).unwrap_or(i64::MAX).into()));
+    sizes.chain(steps).collect()
 }
 
 /// The settings of a former configuration that stay; `None` if it is not TOML.
@@ -138,10 +179,10 @@ fn describe(section: &str) -> String {
 }
 
 /// Sets one key. A section that is not a table stays as it is, and is refused when it is loaded.
-fn with_setting(mut settings: Table, section: &str, key: &str, value: &str) -> Table {
+fn with_setting(mut settings: Table, section: &str, key: &str, value: impl Into<Value>) -> Table {
     let section = settings.entry(section).or_insert(Table::new().into());
     if let Some(section) = section.as_table_mut() {
-        section.insert(key.to_owned(), Value::from(value));
+        section.insert(key.to_owned(), value.into());
     }
     settings
 }

@@ -58,6 +58,21 @@ impl Store {
         Ok(page)
     }
 
+    /// The lease that each of these keys had at a revision; 0 for none. The keys must have been read
+    /// from this store at that revision.
+    pub fn leases_at(&self, revision: u64, items: &[KeyValue]) -> Vec<u64> {
+        let lease_of = |item: &KeyValue| {
+            let record = match &self.history {
+                Some(history) if revision < self.revision => {
+                    record_at(self, history, &Key::bare(&item.key), revision)
+                }
+                _ => self.data.get(&item.key[..]),
+            };
+            record.map_or(0, |record| record.numbers().lease)
+        };
+        items.iter().map(lease_of).collect()
+    }
+
     /// The history, if the revision is kept.
     pub(super) fn history_with(&self, revision: u64) -> Result<&History, NotKept> {
         let refusal = NotKept {

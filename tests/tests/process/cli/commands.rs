@@ -1,5 +1,7 @@
 //! Commands of `kvctl` for people: `edit`, `ls --tree`, `ping`, `latency` and `check`.
 
+mod key_leases;
+
 use kvd_tests::{Cluster, PATIENCE, Ran, Terminal, run_command, wait_for};
 
 /// Runs `kvctl edit` with a shell command as the editor, which gets the file as `$1`.

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use kvd_api::members::MemberState;
@@ -16,7 +17,6 @@ use kvd_client::client::{Client, ClientOptions, ClusterStatus, MemberList, NodeE
 use raft_net::ClusterId;
 
 use super::hosts;
-use super::http_ports::HttpPorts;
 use crate::cli::{Global, IdentityArgs, NewNodeArgs};
 use crate::command::admin::authorities::Authorities;
 use crate::command::admin::init;
@@ -33,6 +33,10 @@ pub(super) const SILENCE: Duration = Duration::from_secs(2);
 /// A node that will join the cluster.
 pub(super) struct NewNode {
     pub(super) node: bootstrap::NewNode,
+    /// Where it serves the etcd API.
+    pub(super) etcd: Option<SocketAddr>,
+    /// As [`JoinTerms::limits`].
+    pub(super) limits: BTreeMap<String, u64>,
     /// The file for its bundle; `None` if it gets a token, or has a certificate from elsewhere.
     pub(super) bundle: Option<PathBuf>,
     /// An earlier run of the same command has written the bundle.
@@ -49,6 +53,13 @@ impl NewNode {
         self.node.member()
     }
 
+    /// Adds the settings of this node to the terms of all new nodes.
+    pub(super) fn terms(&self, mut terms: JoinTerms) -> JoinTerms {
+        terms.etcd = self.etcd;
+        terms.limits.clone_from(&self.limits);
+        terms
+    }
+
     /// The change that adds this node, or lets it replace a member.
     pub(super) fn request(&self, replaces: Option<&String>) -> MemberRequest {
         match replaces {
@@ -59,6 +70,12 @@ impl NewNode {
             },
         }
     }
+}
+
+/// Whether a member stays beside the new nodes, because none takes its name or address.
+pub(super) fn stays(member: &MemberAddress, new: &[NewNode]) -> bool {
+    new.iter()
+        .all(|new| new.node.name != member.name && new.node.address != member.address)
 }
 
 /// Parses `NODE=ADDR`.
@@ -84,7 +101,7 @@ pub(super) async fn address_of(text: &str) -> Result<(String, String), Fault> {
     }
 }
 
-/// Gives each new node its id, its address and its HTTP port.
+/// Gives each new node its id, its address, and the listeners that the user has given.
 pub(super) async fn plan(
     nodes: &[String],
     args: &NewNodeArgs,
@@ -96,17 +113,7 @@ pub(super) async fn plan(
         .iter()
         .map(|text| init::http_address(text))
         .collect::<Result<BTreeMap<_, _>, _>>()?;
-    // Without the CA directory, the HTTP ports of other machines are unknown.
-    let ca = authority_file(global).unwrap_or_default();
-    // A learner that waits for its bundle has no port yet, and a lost member leaves its port.
-    let mut others = table.clone();
-    for text in nodes {
-        let (name, address) = parse(text)?;
-        others
-            .members
-            .retain(|it| it.address.name != name && it.address.address != address);
-    }
-    let mut ports = HttpPorts::of(&others, ca.parent().unwrap_or(Path::new("")));
+    let extras = args.extras.to_extras();
     let mut planned = Vec::new();
     for text in nodes {
         let (name, address) = parse(text)?;
@@ -115,23 +122,18 @@ pub(super) async fn plan(
             Printer::new(global).note(format_args!("warning: {what}"));
         }
         let mut node = bootstrap::NewNode::new(&name, &address)?;
-        let listen = match given.remove(&name) {
-            Some(listen) => {
-                ports.take(node.host(), listen);
-                listen
-            }
-            None => ports.next(node.host()),
-        };
-        node.http = Some(listen);
+        node.http = given.remove(&name);
         planned.push(NewNode {
             node,
+            etcd: extras.etcd_of(&name),
+            limits: BTreeMap::new(),
             bundle: None,
             is_resumed: false,
         });
     }
     let nodes: Vec<_> = planned.iter().map(|new| new.node.clone()).collect();
     let members: Vec<_> = table.members.iter().map(|it| it.address.clone()).collect();
-    args.extras.to_extras().check(&nodes, &members)?;
+    extras.check(&nodes, &members)?;
     match given.keys().next() {
         Some(name) => Err(Fault::usage(format!(
             "--http names {name}, which is not a new node"
@@ -244,13 +246,11 @@ pub(super) async fn bundles(
     let mut hosts = hosts::common(client, &health.status, &session.printer).await?;
     hosts.extend_from_slice(&args.extras.host);
     let extras = Extras::new(args.extras.etcd.clone(), hosts);
-    let stays = |member: &MemberAddress| {
-        new.iter()
-            .all(|it| it.node.name != member.name && it.node.address != member.address)
-    };
     let bundle = |it: &NewNode| {
         let present = table.members.iter().map(|member| member.address.clone());
-        let members = present.filter(stays).chain(new.iter().map(NewNode::member));
+        let members = present
+            .filter(|member| stays(member, new))
+            .chain(new.iter().map(NewNode::member));
         Ok(it
             .node
             .bundle_with(authority, name, members, true, args.days, &extras)?)
@@ -259,7 +259,7 @@ pub(super) async fn bundles(
 }
 
 /// A client that does not wait long for members that do not answer.
-fn impatient(session: &Session) -> Client {
+pub(super) fn impatient(session: &Session) -> Client {
     session.client_with(ClientOptions {
         timeout: SILENCE,
         ..session.options.clone()
@@ -339,13 +339,12 @@ pub(super) fn write_bundles(
     new: &[NewNode],
     bundles: &[Bundle],
     terms: &JoinTerms,
-    extras: &Extras,
 ) -> Result<(), Fault> {
     for (at, (node, bundle)) in new.iter().zip(bundles).enumerate() {
         let Some(file) = node.new_bundle() else {
             continue;
         };
-        let terms = extras.terms_of(&bundle.node, terms.clone());
+        let terms = node.terms(terms.clone());
         if let Err(error) = bundle.write_file_with(file, &terms) {
             return Err(remove_bundles(&new[..at], Fault::from(error)));
         }

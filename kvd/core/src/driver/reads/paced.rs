@@ -240,7 +240,12 @@ pub fn answer_bytes(response: &Response) -> usize {
         result: RangeResult { items, .. },
         ..
     }
-    | Response::Past { items, .. } = response
+    | Response::RangeWithLeases {
+        result: RangeResult { items, .. },
+        ..
+    }
+    | Response::Past { items, .. }
+    | Response::PastWithLeases { items, .. } = response
     {
         items.iter().map(of_item).sum()
     } else if let Response::Authored(Some(found)) = response {

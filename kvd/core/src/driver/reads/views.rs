@@ -12,6 +12,7 @@ use kvd_api::limits;
 use kvd_api::protocol::{Refusal, Response};
 use kvd_store::store::Store;
 
+use super::wanted::KeyLeases;
 use crate::driver::ClientId;
 use crate::driver::replica::Replica;
 use crate::driver::time::Uptime;
@@ -72,6 +73,7 @@ impl Views {
         &mut self,
         client: ClientId,
         query: &RangeQuery,
+        leases: KeyLeases,
         local: bool,
         replica: &mut Replica,
     ) -> Response {
@@ -87,7 +89,7 @@ impl Views {
         };
         self.kept.insert(client, view);
         let ended = self.ended.len();
-        let page = self.next_page(client, query, replica);
+        let page = self.next_page(client, query, leases, replica);
         // The view of a single page shares everything with the store.
         self.ended.truncate(ended);
         page
@@ -98,6 +100,7 @@ impl Views {
         &mut self,
         client: ClientId,
         query: &RangeQuery,
+        leases: KeyLeases,
         replica: &mut Replica,
     ) -> Response {
         if let Err(error) = limits::check_query(&replica.options.limits, query) {
@@ -108,12 +111,10 @@ impl Views {
             return Response::Refused(Refusal::BadRequest { why: why.into() });
         };
         view.used_at = replica.uptime();
-        let page = Response::Range {
-            result: view.store.query(query),
-            applied: view.store.applied_index(),
-            local: view.local,
-        };
-        if matches!(&page, Response::Range { result, .. } if !result.more) {
+        let page = super::page(&view.store, query, leases, view.local);
+        if let Response::Range { result, .. } | Response::RangeWithLeases { result, .. } = &page
+            && !result.more
+        {
             self.forget(client);
         }
         page

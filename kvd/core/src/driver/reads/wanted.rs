@@ -4,19 +4,26 @@ use super::awaited::Awaited;
 use kvd_api::cause::Limit;
 use kvd_api::command::{Custom, KeyRange, RangeQuery};
 use kvd_api::limits::{self, CommandLimits};
-use kvd_api::protocol::{Consistency, Refusal, Request};
+use kvd_api::protocol::{Consistency, ReadSource, Refusal, Request};
 
 /// The work of a search that may pass thousands of keys or leases, as bytes of an answer.
 const SEARCH_BYTES: usize = 512 << 10;
 
+/// Whether an answer tells the lease of each key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum KeyLeases {
+    Hidden,
+    Shown,
+}
+
 /// The subject of a read.
 #[derive(Debug)]
 pub(crate) enum Wanted {
-    Range(RangeQuery),
+    Range(RangeQuery, KeyLeases),
     /// The first of many pages.
-    FirstPage(RangeQuery),
+    FirstPage(RangeQuery, KeyLeases),
     /// One of the other pages.
-    NextPage(RangeQuery),
+    NextPage(RangeQuery, KeyLeases),
     /// The reply of a state machine.
     Reply(Custom),
     /// Whether a state machine has changed, or has a version.
@@ -38,7 +45,7 @@ pub(crate) enum Wanted {
     /// The whole state, for a part of the node.
     View,
     /// Keys as they were at a revision.
-    Past(u64, RangeQuery),
+    Past(u64, RangeQuery, KeyLeases),
     /// Leases with a higher id than `after`.
     Leases {
         after: u64,
@@ -50,23 +57,44 @@ impl Wanted {
     /// The subject, the consistency and the timeout of a request, if it is a read.
     pub(crate) fn of(request: Request) -> Option<(Wanted, Consistency, u32)> {
         use Consistency::{Linearizable, Local};
+        use KeyLeases::{Hidden, Shown};
         Some(match request {
             Request::Read {
                 consistency,
                 query,
                 timeout_ms,
-            } => (Wanted::Range(query), consistency, timeout_ms),
+            } => (Wanted::Range(query, Hidden), consistency, timeout_ms),
             Request::ReadAt {
                 revision,
                 consistency,
                 query,
                 timeout_ms,
-            } => (Wanted::Past(revision, query), consistency, timeout_ms),
+            } => (
+                Wanted::Past(revision, query, Hidden),
+                consistency,
+                timeout_ms,
+            ),
             Request::Scan {
                 consistency,
                 query,
                 timeout_ms,
-            } => (Wanted::FirstPage(query), consistency, timeout_ms),
+            } => (Wanted::FirstPage(query, Hidden), consistency, timeout_ms),
+            Request::ReadWithLeases {
+                source,
+                consistency,
+                query,
+                timeout_ms,
+            } => match source {
+                ReadSource::Present => (Wanted::Range(query, Shown), consistency, timeout_ms),
+                ReadSource::Past(revision) => (
+                    Wanted::Past(revision, query, Shown),
+                    consistency,
+                    timeout_ms,
+                ),
+                ReadSource::FirstPage => (Wanted::FirstPage(query, Shown), consistency, timeout_ms),
+                ReadSource::NextPage => (Wanted::NextPage(query, Shown), Local, 0),
+                _ => return None,
+            },
             Request::AwaitMachine {
                 machine,
                 version,
@@ -82,7 +110,7 @@ impl Wanted {
                 Linearizable,
                 timeout_ms / 2,
             ),
-            Request::ScanOn { query } => (Wanted::NextPage(query), Local, 0),
+            Request::ScanOn { query } => (Wanted::NextPage(query, Hidden), Local, 0),
             Request::Ask {
                 consistency,
                 question,
@@ -128,10 +156,10 @@ impl Wanted {
     /// The keys that the answer may contain.
     pub(super) fn range(&self) -> Option<&KeyRange> {
         match self {
-            Wanted::Range(query)
-            | Wanted::FirstPage(query)
-            | Wanted::NextPage(query)
-            | Wanted::Past(_, query) => Some(&query.range),
+            Wanted::Range(query, _)
+            | Wanted::FirstPage(query, _)
+            | Wanted::NextPage(query, _)
+            | Wanted::Past(_, query, _) => Some(&query.range),
             Wanted::Everything | Wanted::View | Wanted::Reply(_) | Wanted::Machine(_) => {
                 Some(&KeyRange::All)
             }
@@ -148,7 +176,7 @@ impl Wanted {
     /// The work that the size of the answer does not show.
     pub(super) fn search_bytes(&self) -> usize {
         match self {
-            Wanted::Past(_, query) if !matches!(query.range, KeyRange::Key(_)) => SEARCH_BYTES,
+            Wanted::Past(_, query, _) if !matches!(query.range, KeyRange::Key(_)) => SEARCH_BYTES,
             Wanted::Leases { .. } => SEARCH_BYTES,
             _ => 0,
         }
@@ -156,7 +184,7 @@ impl Wanted {
 
     pub(super) fn check(&self, limits: &CommandLimits) -> Result<(), Refusal> {
         match self {
-            Wanted::Range(query) | Wanted::Past(_, query) => {
+            Wanted::Range(query, _) | Wanted::Past(_, query, _) => {
                 Ok(limits::check_query(limits, query)?)
             }
             Wanted::Authored(key) => {
@@ -172,8 +200,8 @@ impl Wanted {
                 })
             }
             // Each page is checked when it is read.
-            Wanted::FirstPage(_)
-            | Wanted::NextPage(_)
+            Wanted::FirstPage(..)
+            | Wanted::NextPage(..)
             | Wanted::Reply(_)
             | Wanted::Machine(_)
             | Wanted::HistoryLimits

@@ -10,6 +10,7 @@ use kvd_api::etcd::EtcdChange;
 use kvd_api::golden::every_request;
 use kvd_api::history::{Position, WatchQuery};
 use kvd_api::lease::LeaseChange;
+use kvd_api::protocol::ReadSource;
 use kvd_api::protocol::{Consistency, Refusal, Request, RequestFrame, Response, ResponseFrame};
 use kvd_api::rights::RightsChange;
 use kvd_api::transaction::{Condition, Step, Transaction};
@@ -220,6 +221,12 @@ fn named(name: &str, revision: u64) -> Request {
             timeout_ms,
         },
         "Scan" => Request::Scan {
+            consistency,
+            query,
+            timeout_ms,
+        },
+        "ReadWithLeases" => Request::ReadWithLeases {
+            source: ReadSource::Present,
             consistency,
             query,
             timeout_ms,

@@ -80,11 +80,11 @@ fn needs_of(request: &str) -> Needs {
     match request {
         "Hello" | "Status" | "Members" | "Health" | "MemberTable" | "Concerns" | "Certificate"
         | "Events" | "Line" | "Vitals" | "Survey" | "OwnRights" | "Memory" | "Tunnel"
-        | "LeaseLimit" => Needs::Anybody,
+        | "LeaseLimit" | "Settings" | "HoldsUsers" => Needs::Anybody,
         "OpenSession" | "Write" | "Leases" | "HistoryLimits" => Needs::User,
         "KeepLease" => Needs::Writer,
         "Read" | "Scan" | "ScanOn" | "ReadAt" | "Watch" | "WatchAuthors" | "Ask"
-        | "AwaitMachine" | "Authored" => Needs::ReaderOfAll,
+        | "AwaitMachine" | "Authored" | "ReadWithLeases" => Needs::ReaderOfAll,
         "DiscardLog" | "TransferLeader" | "ChangeMembers" | "RelayMemberChange" | "FindMembers"
         | "Scrub" | "Control" | "Backup" | "BackupOn" | "RenewCertificate" | "PrepareRenewal"
         | "Deny" | "DenyList" | "Trust" | "HasSeen" | "HasMet" | "Rights" | "Allow"
