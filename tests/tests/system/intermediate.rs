@@ -90,7 +90,11 @@ fn nodes_trust_the_root_or_only_the_intermediate() {
     }
     cluster.kvctl_line("cert issue late").expect_code(2);
     let cluster = runs_below("int.pem");
-    for line in ["cert renew --authority", "cert retire", "cert renew"] {
+    for line in [
+        "cert renew --authority",
+        "cert retire --force",
+        "cert renew",
+    ] {
         cluster.kvctl_line(line).ok();
     }
 }

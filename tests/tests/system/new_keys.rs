@@ -95,7 +95,7 @@ fn renewal_replaces_keys_and_adds_hosts_except_on_an_old_node() {
         upgrade(&mut cluster, 1);
         let key = read(&new.with_extension("key"));
         cluster.kvctl_line("cert renew --authority").ok();
-        cluster.kvctl_line("cert retire --keep-keys").ok();
+        cluster.kvctl_line("cert retire --keep-keys --force").ok();
         assert!(!facts(&older).has_ed25519_key);
         assert_eq!(read(&new.with_extension("key")), key, "a P-256 key stays");
         assert_all_serve(&mut cluster, old);

@@ -234,13 +234,10 @@ fn no_request_fails_until_the_majority_is_lost() {
             typed: Vec::new(),
         };
         operator.install_released(&old);
-        // Releases know the command by its former name, and without this option.
+        // Releases know the command by its former name.
         operator.type_in(
             commands_of_chapter(&guide("servers"), "Build a cluster"),
-            |line| {
-                line.replace("kvctl init", "kvctl cluster init")
-                    .replace(" --close-http", "")
-            },
+            |line| line.replace("kvctl init", "kvctl cluster init"),
         );
         site.run("admin", "kvctl set color red").ok();
         operator.load = Some(Load::with_options(operator.options(), 2, "year"));
