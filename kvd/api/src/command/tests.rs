@@ -238,10 +238,10 @@ fn what_cannot_be_decoded_is_told_apart() {
     assert_eq!(Command::decode(b""), Err(DecodeError::Empty));
     assert_eq!(Command::decode(&[0, 0]), Err(DecodeError::Malformed));
     assert_eq!(
-        Command::decode(&[10, 0]),
+        Command::decode(&[11, 0]),
         Err(DecodeError::NewerVersion {
-            found: 10,
-            known: 9
+            found: 11,
+            known: 10
         })
     );
     assert_eq!(Command::decode(&[1, 99]), Err(DecodeError::Malformed));
