@@ -34,6 +34,12 @@ fn unit_restarts_what_failed_without_end_and_not_what_a_restart_cannot_mend() {
         site.wait_until("n1", "ActiveState", "failed");
         assert_eq!(site.property("n1", "ExecMainStatus"), "78");
         assert_eq!(site.property("n1", "NRestarts"), (FAILURES + 1).to_string());
+
+        // The node does not run, and still a second cluster cannot be the default.
+        run("kvctl init try n1=127.0.0.1:7401");
+        let refused = site.run("n1", "kvctl del color").expect_code(2).stderr;
+        let choices = "--context try, or --endpoints unix:/run/kvd/kvd.sock";
+        assert!(refused.contains(choices), "{refused}");
     });
 }
 
