@@ -27,7 +27,9 @@ fn assert_restored_by(release: &Release, backup: &Path) {
 #[test]
 fn released_programs_save_and_restore_a_backup_of_new_nodes() {
     with_each_since_0_1_2(|release| {
-        let mut cluster = Cluster::builder().nodes(1).etcd(EtcdAccess::Plain).build();
+        // The state records which members take scheduled backups.
+        let builder = Cluster::builder().nodes(1).set("backup", "dir", "backups");
+        let mut cluster = builder.etcd(EtcdAccess::Plain).build();
         for line in [
             "set k first",
             "set k saved",
