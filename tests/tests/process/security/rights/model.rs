@@ -81,7 +81,7 @@ async fn try_one(
     tried: &mut Tried,
 ) {
     let lease = match act.needs_lease() {
-        true => Some(world.new_lease(rng).await),
+        true => Some(world.new_lease(matches!(act, Act::Held), rng).await),
         false => None,
     };
     let before = world.revision().await;

@@ -45,8 +45,7 @@ impl Caller {
 #[derive(Debug)]
 pub(super) struct Lease {
     pub(super) id: u64,
-    /// `None` if it was created while auth was off.
-    pub(super) creator: Option<Caller>,
+    pub(super) creator: Caller,
     pub(super) keys: BTreeSet<Key>,
     /// The revision at which its keys were created.
     pub(super) fence: u64,
@@ -142,7 +141,7 @@ impl Rules {
                 Act::Renew | Act::Revoke => uses_lease(),
                 Act::SeeLease => lease.is_some_and(|it| self.sees(who, it)),
                 Act::Machine => reads(Range::ALL) && writes(Range::ALL),
-                Act::Compact => !self.is_enabled || self.is_admin(who),
+                Act::Compact => self.may_use_all(who),
                 Act::AddRole => self.is_admin(who),
                 Act::Request(ref name) => match needs_of(name) {
                     Needs::Anybody => true,
@@ -181,10 +180,7 @@ impl Rules {
     }
 
     fn may_extend(&self, who: Caller, lease: &Lease) -> bool {
-        self.may_use_all(who)
-            || lease
-                .creator
-                .is_none_or(|creator| creator == who || self.is_admin(creator))
+        self.may_use_all(who) || lease.creator == who || self.is_admin(lease.creator)
     }
 
     fn sees(&self, who: Caller, lease: &Lease) -> bool {
@@ -193,7 +189,7 @@ impl Rules {
 
     fn reaches(&self, who: Caller, lease: &Lease, may: fn(&Rules, Caller, &str) -> bool) -> bool {
         match lease.keys.is_empty() {
-            true => self.may_use_all(who) || lease.creator.is_none_or(|creator| creator == who),
+            true => self.may_use_all(who) || lease.creator == who,
             false => lease.keys.iter().all(|key| may(self, who, key)),
         }
     }
@@ -208,7 +204,7 @@ impl Rules {
     }
 
     fn may_use_all(&self, who: Caller) -> bool {
-        !self.is_enabled || self.is_admin(who)
+        !self.is_enabled && !USERS.contains(&who) || self.is_admin(who)
     }
 
     fn is_user(&self, who: Caller) -> bool {

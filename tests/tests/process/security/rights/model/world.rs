@@ -187,8 +187,9 @@ impl World {
         RightsChange::GrantRole { user, role }
     }
 
-    /// A lease of a user or of the administrator, with up to three new keys.
-    pub(super) async fn new_lease(&mut self, rng: &mut StdRng) -> Lease {
+    /// A lease of a user or of the administrator, with up to three new keys. Those of locks
+    /// are named after it.
+    pub(super) async fn new_lease(&mut self, has_locks: bool, rng: &mut StdRng) -> Lease {
         self.last_lease += 1;
         let id = self.last_lease;
         let is_by_ada = rng.random() && self.rules.allows(Caller::Ada, &Act::Grant, None);
@@ -203,14 +204,22 @@ impl World {
         }));
         let granted = native::ask(self, (Way::Quic, creator), 0, grant).await;
         assert!(granted.text.contains("LeaseGranted"), "{granted:?}");
-        let keys: BTreeSet<_> = (0..rng.random_range(0..4)).map(|_| any_key(rng)).collect();
+        let named = |key| {
+            if has_locks {
+                &*format!("{key}/{id:x}").leak()
+            } else {
+                key
+            }
+        };
+        let keys: BTreeSet<_> = (0..rng.random_range(0..4))
+            .map(|_| named(any_key(rng)))
+            .collect();
         let deletes = keys
             .iter()
             .map(|key| Step::Op(native::delete(KeyRange::Key((*key).into()), false)));
         self.run(steps(deletes.collect())).await;
         let puts = keys.iter().map(|key| native::put_leased(key, id));
         let fence = self.run(steps(puts.collect())).await.revision;
-        let creator = self.rules.is_enabled.then_some(creator);
         Lease {
             id,
             creator,
