@@ -59,7 +59,7 @@ impl Keeper {
         // The id of the command, or the negative number of an error.
         let mut started = [0; 4];
         socket.read_exact(&mut started)?;
-        let started = i32::from_ne_bytes(started);
+        let started = i32::from_le_bytes(started);
         let command = Pid::from_raw(started.max(0));
         let command = command.ok_or_else(|| io::Error::from_raw_os_error(-started))?;
         socket.set_nonblocking(true)?;
@@ -124,7 +124,7 @@ fn keep(command: &[OsString], input: RawFd) -> io::Result<()> {
         Ok(command) => command,
         Err(error) => {
             let number = error.raw_os_error().unwrap_or(Errno::INVAL.raw_os_error());
-            return socket.write_all(&(-number).to_ne_bytes());
+            return socket.write_all(&(-number).to_le_bytes());
         }
     };
     // The command stays in the job of the terminal. What is sent to that job, also KILL, misses the
@@ -132,7 +132,7 @@ fn keep(command: &[OsString], input: RawFd) -> io::Result<()> {
     setsid()?;
     nix::unistd::close(input)?;
     // If `kvctl` has died, the writes fail, and the thread ends this process.
-    let _ = socket.write_all(&command.as_raw_pid().to_ne_bytes());
+    let _ = socket.write_all(&command.as_raw_pid().to_le_bytes());
     std::thread::Builder::new().spawn(move || outlive_kvctl(session))?;
     loop {
         let info = match signals.read_signal() {

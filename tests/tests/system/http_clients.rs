@@ -27,7 +27,7 @@ pub(crate) struct HttpClients {
 impl HttpClients {
     pub(crate) fn start(cluster: &Cluster, prefix: &str) -> HttpClients {
         let shared = Arc::new(Shared::default());
-        *shared.served.lock().unwrap() = vec![0; cluster.nodes.len()];
+        *shared.served.lock().expect("no client panics") = vec![0; cluster.nodes.len()];
         let threads = cluster.nodes.iter().enumerate().map(|(number, node)| {
             let shared = shared.clone();
             let prefix = format!("{prefix}/{}", node.name);
@@ -40,10 +40,15 @@ impl HttpClients {
 
     /// Waits until each node has written and read this number of further keys.
     pub(crate) fn wait_for_each(&self, more: u64) {
-        let served = || self.shared.served.lock().unwrap().clone();
+        let served = || self.shared.served.lock().expect("no client panics").clone();
         let before = served();
         eventually("each HTTP client to continue", || {
-            let refusals = self.shared.outcomes.lock().unwrap().failures();
+            let refusals = self
+                .shared
+                .outcomes
+                .lock()
+                .expect("no client panics")
+                .failures();
             assert_eq!(refusals, Vec::<String>::new());
             let mut counts = served().into_iter().zip(&before);
             counts.all(|(now, before)| now >= before + more)
@@ -56,7 +61,11 @@ impl HttpClients {
         for thread in self.threads.drain(..) {
             thread.join().expect("no client panics");
         }
-        self.shared.outcomes.lock().unwrap().clone()
+        self.shared
+            .outcomes
+            .lock()
+            .expect("no client panics")
+            .clone()
     }
 }
 
@@ -69,10 +78,14 @@ impl Shared {
                 continue;
             }
             let written = (key.clone().into(), key.clone().into());
-            self.outcomes.lock().unwrap().written.extend([written]);
+            self.outcomes
+                .lock()
+                .expect("no client panics")
+                .written
+                .extend([written]);
             if let Some(value) = self.send(to, "GET", &format!("/get/{key}"), "") {
                 assert_eq!(value, key);
-                self.served.lock().unwrap()[number] += 1;
+                self.served.lock().expect("no client panics")[number] += 1;
             }
         }
     }
@@ -86,7 +99,11 @@ impl Shared {
             503 | 504 => {}
             code => {
                 let refusal = format!("{code} for {method} {path}: {}", answer.text());
-                self.outcomes.lock().unwrap().other_failures.push(refusal);
+                self.outcomes
+                    .lock()
+                    .expect("no client panics")
+                    .other_failures
+                    .push(refusal);
             }
         }
         None

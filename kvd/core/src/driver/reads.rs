@@ -477,7 +477,7 @@ mod tests {
     #[test]
     fn read_waits_until_its_index_is_applied_and_local_ones_do_not() {
         let (mut reads, mut replica) = (Reads::default(), Replica::among(1));
-        let wanted = || Wanted::Range(RangeQuery::key("color"));
+        let wanted = || Wanted::Range(RangeQuery::key("color"), KeyLeases::Hidden);
         let take = |reads: &mut Reads, consistency, replica: &mut Replica| {
             reads.take(
                 Requester::client(Operation::Read),

@@ -111,13 +111,13 @@ fn version_begins_once_and_before_the_first_write_after_the_last_upgrade() {
     assert_eq!(snapshot_version(&world), 9);
 }
 
-/// Makes changes of the rights beside a member of 0.1.4, and returns the table on n2 before and after
+/// Makes a change of the rights beside a member of 0.1.4, and returns the table on n2 before and after
 /// that member's upgrade. No client writes meanwhile.
-fn around_upgrade(note: fn() -> Note, changes: Vec<RightsChange>) -> [RightsTable; 2] {
+fn around_upgrade(note: Note, change: RightsChange) -> [RightsTable; 2] {
     let mut world = cluster_with_older_n3(Feature::VERSION_9);
     world.handle(1, Note::TimeOfDay(1_800_000_000_000).into());
-    world.handle(1, note().into());
-    let request = run_as_admin(&mut world, Command::Rights(changes));
+    world.handle(1, note.into());
+    let request = run_as_admin(&mut world, Command::Rights(vec![change]));
     assert!(world.written(request).succeeded);
     let table = |world: &mut World| {
         world.run(ET);
@@ -130,32 +130,23 @@ fn around_upgrade(note: fn() -> Note, changes: Vec<RightsChange>) -> [RightsTabl
 
 #[test]
 fn end_of_the_upgrade_closes_http_beyond_loopback_unless_it_was_opened() {
-    let decisions =
-        |note, change| around_upgrade(note, vec![change]).map(|table| table.closes_http());
-    let (servers, trial): (fn() -> Note, fn() -> Note) = (
-        || Note::BeyondLoopback(true),
-        || Note::BeyondLoopback(false),
-    );
-    assert_eq!(
-        decisions(servers, RightsChange::Disable),
-        [None, Some(true)]
-    );
-    assert_eq!(decisions(trial, RightsChange::Disable), [None, None]);
+    let decisions = |is_beyond, change| {
+        around_upgrade(Note::BeyondLoopback(is_beyond), change).map(|table| table.closes_http())
+    };
+    assert_eq!(decisions(true, RightsChange::Disable), [None, Some(true)]);
+    assert_eq!(decisions(false, RightsChange::Disable), [None, None]);
     let open = RightsChange::PlainHttp { is_closed: false };
-    assert_eq!(decisions(servers, open), [Some(false); 2]);
+    assert_eq!(decisions(true, open), [Some(false); 2]);
 }
 
 #[test]
 fn end_of_the_upgrade_holds_users_except_under_the_flags_of_etcd() {
-    let holds_users = |note| {
+    let holds_users = |profile| {
         let user = RightsChange::EnsureUser { user: "app".into() };
-        around_upgrade(note, vec![user]).map(|table| table.holds_users)
+        around_upgrade(Note::Profile(profile), user).map(|table| table.holds_users)
     };
-    assert_eq!(
-        holds_users(|| Note::Profile(&Profile::NATIVE)),
-        [false, true]
-    );
-    assert_eq!(holds_users(|| Note::Profile(&Profile::AS_ETCD)), [false; 2]);
+    assert_eq!(holds_users(&Profile::NATIVE), [false, true]);
+    assert_eq!(holds_users(&Profile::AS_ETCD), [false; 2]);
 }
 
 #[test]
