@@ -64,7 +64,8 @@ pub(crate) fn parse(
         export_format::override_variable(&mut cli);
     }
     let is_typed = |id| matches.value_source(id) == Some(ValueSource::CommandLine);
-    cli.global.is_context_typed = is_typed("context");
+    cli.global.overrides_context =
+        (is_typed("endpoints") || is_typed("dirs")) && !is_typed("context");
     cli.global.signs_bundles = matches!(
         matches
             .subcommand()

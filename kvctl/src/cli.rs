@@ -99,9 +99,9 @@ pub(crate) struct Global {
     /// The timeout is not the default, but was given as a flag or a variable.
     #[arg(skip)]
     pub(crate) has_timeout: bool,
-    /// The context was given as a flag, and not as a variable.
+    /// A flag names the endpoints, and at most a variable the context.
     #[arg(skip)]
-    pub(crate) is_context_typed: bool,
+    pub(crate) overrides_context: bool,
     /// The command signs bundles, so it has a use for `--ca` even on an admin socket.
     #[arg(skip)]
     pub(crate) signs_bundles: bool,

@@ -196,11 +196,11 @@ fn context(global: &Global) -> Result<Option<NamedContext>, Fault> {
     let has_endpoints = !global.endpoints.is_empty();
     let has_files = global.ca.is_some() && global.cert.is_some() && global.tls_key.is_some();
     if has_endpoints && (has_files || global.endpoints.iter().all(|text| is_socket(text))) {
-        if global.is_context_typed {
-            return Err(Fault::usage("--context would have no effect")
+        if global.context.is_some() && !global.overrides_context {
+            return Err(Fault::usage("the context would have no effect")
                 .with_known("the endpoints are admin sockets, or come with --ca, --cert and --key")
                 .with_help(
-                    "name the cluster only once; variables such as KVCTL_ENDPOINTS count too",
+                    "name the cluster only once; KVCTL_CONTEXT and KVCTL_ENDPOINTS count too",
                 ));
         }
         return Ok(None);
@@ -229,14 +229,14 @@ fn context(global: &Global) -> Result<Option<NamedContext>, Fault> {
 }
 
 /// Why a default context does not select the cluster on this machine, and what does.
-pub(crate) struct Doubt {
+struct Doubt {
     reason: String,
     choices: String,
 }
 
 impl Doubt {
     /// There is one if this machine has a node that is not known to be of the context's cluster.
-    pub(crate) fn about(name: &str, context: &Context) -> Option<Doubt> {
+    fn about(name: &str, context: &Context) -> Option<Doubt> {
         let node = LocalNode::find().filter(|node| !node.is_in_cluster_of(context))?;
         let mut choices = format!("--context {}", for_shell(name));
         if let Some(endpoint) = &node.endpoint {
@@ -247,12 +247,25 @@ impl Doubt {
             choices,
         })
     }
+}
 
-    /// What to tell a user whose default that context has become.
-    pub(crate) fn warning(&self) -> String {
-        let Doubt { reason, choices } = self;
-        format!("{reason}, so commands are refused unless they name a cluster: {choices}")
-    }
+/// What a user must know whose default this context has become, if commands will not go there.
+pub(crate) fn caveat_of_default(name: &str, context: &Context) -> Option<String> {
+    let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty());
+    let winner = match (variable("KVCTL_ENDPOINTS"), variable("KVCTL_CONTEXT")) {
+        (Some(_), _) => "KVCTL_ENDPOINTS",
+        (None, Some(named)) if named == name => return None,
+        (None, Some(_)) => "KVCTL_CONTEXT",
+        (None, None) => {
+            let Doubt { reason, choices } = Doubt::about(name, context)?;
+            return Some(format!(
+                "{reason}, so commands are refused unless they name a cluster: {choices}"
+            ));
+        }
+    };
+    Some(format!(
+        "{winner} is set, and selects the cluster of commands until you unset it"
+    ))
 }
 
 /// The cluster at these endpoints or seeds, with certificates from flags or from a context.

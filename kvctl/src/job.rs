@@ -28,6 +28,7 @@ use self::keeper::Keeper;
 use self::processes::{Scope, descendants, is_zombie_of_another};
 use crate::exit::ExitCode;
 use crate::fault::Fault;
+use crate::signals;
 
 /// The first and the longest time between two looks at a job that is ending. Each look reads all of
 /// `/proc`. The end of a child causes one at once, so these only find what changes without that.
@@ -42,11 +43,12 @@ const KILLED: End = End {
 /// A running command.
 pub(crate) struct Job {
     command: Pid,
-    code: Option<u8>,
+    end: Option<End>,
     /// `None` once it has ended.
     keeper: Option<Keeper>,
     /// Daemons belong to the job, unless the command has ended by itself.
     scope: Scope,
+    /// The command was told to stop, so its end is not its own.
     is_stopping: bool,
     /// Children from before the job, such as the `tee` of `kvctl lock ... > >(tee log)`.
     inherited: Vec<Pid>,
@@ -94,7 +96,7 @@ impl Job {
         let (keeper, command) = Keeper::start(command, variables, input, launch)?;
         Ok(Job {
             command,
-            code: None,
+            end: None,
             keeper: Some(keeper),
             scope: Scope::All,
             is_stopping: false,
@@ -115,20 +117,10 @@ impl Job {
         });
         let reported = self.keeper.as_mut().and_then(Keeper::end_of_command);
         self.keeper.take_if(|_| has_keeper_ended);
-        if self.code.is_some() {
-            return self.code;
-        }
         // A keeper that is killed may take the code along.
         let is_lost = has_keeper_ended && test_kill_process(self.command) == Err(Errno::SRCH);
-        let end = reported.or(end).or(is_lost.then_some(KILLED))?;
-        if end.is_own && !self.is_stopping {
-            self.scope = Scope::own_session();
-            if let Some(keeper) = &mut self.keeper {
-                keeper.spare_daemons();
-            }
-        }
-        self.code = Some(end.code);
-        self.code
+        self.end = self.end.or(reported).or(end).or(is_lost.then_some(KILLED));
+        self.end.map(|end| end.code)
     }
 
     /// Lets the processes that are left go on, also after the end of `kvctl`.
@@ -138,14 +130,24 @@ impl Job {
         }
     }
 
-    /// Waits for the command itself, and returns its [code](Job::code).
+    /// Waits for the command itself, and returns its [code](Job::code). Unless the job is stopping,
+    /// the caller must wait for [signals](signals::Signals) at the same time.
     pub(crate) async fn wait(&mut self) -> u8 {
-        loop {
-            if let Some(code) = self.code() {
-                return code;
-            }
+        while self.code().is_none() {
             self.child_ended.recv().await;
         }
+        // A signal for the whole group may be why the command has exited, so it goes first.
+        while !self.is_stopping && signals::is_pending() {
+            tokio::task::yield_now().await;
+        }
+        let end = self.end.expect("the command has ended");
+        if end.is_own && !self.is_stopping {
+            self.scope = Scope::own_session();
+            if let Some(keeper) = &mut self.keeper {
+                keeper.spare_daemons();
+            }
+        }
+        end.code
     }
 
     /// Waits until the processes that the command has left behind have ended too.
@@ -158,6 +160,7 @@ impl Job {
     /// Gives Ctrl-C to a command that the terminal does not reach: one that has made a process
     /// group of its own, as `timeout` does.
     pub(crate) fn pass_on_ctrl_c(&mut self) {
+        self.is_stopping = true;
         if self.code().is_none() && getpgid(Some(self.command)) != Ok(getpgrp()) {
             send(&[self.command], Signal::INT);
         }

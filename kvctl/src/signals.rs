@@ -4,18 +4,19 @@
 //! They are blocked and read from a `signalfd`. Unlike a handler, that tells who has sent a signal,
 //! and a signal that `kvctl` was told to ignore stays ignored for the commands that it starts.
 
-use std::io;
+use std::io::{self, ErrorKind::WouldBlock};
+use std::os::fd::AsFd as _;
 
-use nix::errno::Errno;
 use nix::libc::SI_KERNEL;
 use nix::sys::signal::{SigSet, Signal};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
+use tokio::net::unix::pipe::Receiver;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::mpsc;
 
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 
+const STOPS: [Signal; 2] = [Signal::SIGTERM, Signal::SIGINT];
 const OTHERS: [Signal; 6] = [
     Signal::SIGHUP,
     Signal::SIGQUIT,
@@ -27,7 +28,11 @@ const OTHERS: [Signal; 6] = [
 
 /// Receives these signals from its creation on. They stay blocked until the program ends.
 pub(crate) struct Signals {
-    arrived: mpsc::Receiver<Received>,
+    source: SignalFd,
+    /// The same descriptor, as a type for which the runtime can wait.
+    readiness: Receiver,
+    /// A script has started `kvctl` with `&`, so Ctrl-C is not meant for it.
+    ignores_ctrl_c: bool,
 }
 
 /// A signal that has arrived.
@@ -46,22 +51,38 @@ impl Signals {
     }
 
     fn open() -> io::Result<Signals> {
-        let mut set = SigSet::from_iter([Signal::SIGTERM, Signal::SIGINT]);
+        let is_ignored = own_set("SigIgn:");
+        let mut set = SigSet::from_iter(STOPS);
         // `nohup` ignores HUP, and a shell ignores QUIT for a command with `&`.
         set.extend(OTHERS.into_iter().filter(|signal| !is_ignored(*signal)));
         set.thread_block()?;
-        let source = SignalFd::with_flags(&set, SfdFlags::SFD_CLOEXEC)?;
-        let (tell, arrived) = mpsc::channel(1);
-        std::thread::Builder::new().spawn(move || pass_on(&source, &tell))?;
-        Ok(Signals { arrived })
+        let source = SignalFd::with_flags(&set, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)?;
+        Ok(Signals {
+            readiness: Receiver::from_owned_fd_unchecked(source.as_fd().try_clone_to_owned()?)?,
+            source,
+            ignores_ctrl_c: is_ignored(Signal::SIGINT),
+        })
     }
 
     /// Waits for the next one. This is cancel safe.
     pub(crate) async fn next(&mut self) -> Received {
-        self.arrived
-            .recv()
-            .await
-            .expect("the thread outlives its receiver")
+        loop {
+            self.readiness.readable().await.expect("the runtime runs");
+            let read = || {
+                self.source
+                    .read_signal()?
+                    .ok_or(io::Error::from(WouldBlock))
+            };
+            let info = match self.readiness.try_io(read) {
+                Err(error) if error.kind() == WouldBlock => continue,
+                read => read.expect("an open signalfd can be read"),
+            };
+            let is_ctrl_c = info.ssi_signo == Signal::SIGINT as u32 && info.ssi_code == SI_KERNEL;
+            if !(is_ctrl_c && self.ignores_ctrl_c) {
+                let number = u8::try_from(info.ssi_signo).expect("one of a few small numbers");
+                return Received { number, is_ctrl_c };
+            }
+        }
     }
 
     /// Runs `work` until it ends or a signal arrives.
@@ -104,30 +125,16 @@ fn failed(error: io::Error) -> Fault {
     Fault::new(ExitCode::Internal, format!("signals: {error}"))
 }
 
-/// Reads signals until nobody wants them.
-fn pass_on(source: &SignalFd, tell: &mpsc::Sender<Received>) {
-    // A script has started `kvctl` with `&`, so Ctrl-C is not meant for it.
-    let ignores_ctrl_c = is_ignored(Signal::SIGINT);
-    loop {
-        let info = match source.read_signal() {
-            Ok(None) | Err(Errno::EINTR) => continue,
-            Ok(Some(info)) => info,
-            Err(error) => panic!("an open signalfd cannot be read: {error}"),
-        };
-        let is_ctrl_c = info.ssi_signo == Signal::SIGINT as u32 && info.ssi_code == SI_KERNEL;
-        if is_ctrl_c && ignores_ctrl_c {
-            continue;
-        }
-        let number = u8::try_from(info.ssi_signo).expect("one of a few small numbers");
-        if tell.blocking_send(Received { number, is_ctrl_c }).is_err() {
-            return;
-        }
-    }
+/// Whether one of the signals has arrived, and [`Signals`] has not taken it yet.
+pub(crate) fn is_pending() -> bool {
+    let pending = own_set("ShdPnd:");
+    STOPS.into_iter().chain(OTHERS).any(pending)
 }
 
-fn is_ignored(signal: Signal) -> bool {
+/// A set of signals from the status of this process, as a test for its members.
+fn own_set(field: &str) -> impl Fn(Signal) -> bool + use<> {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    let mask = status.lines().find_map(|line| line.strip_prefix(field));
     let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    mask.is_some_and(|mask| mask >> (signal as i32 - 1) & 1 == 1)
+    move |signal| mask.is_some_and(|mask| mask >> (signal as i32 - 1) & 1 == 1)
 }

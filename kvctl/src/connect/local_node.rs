@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use kvd_client::contexts::Context;
 use kvd_client::node_dir::{self, CONFIG, DATA, DEFAULT_DATA, IDENTITY, SOCKET};
 use raft_log::{MirroredFile, OsFs};
-use raft_net::ClusterId;
 use raft_net::pki::CertificateFacts;
+use raft_net::{ClusterId, pem};
 
 /// The files of a system-wide installation.
 const SYSTEM_CONFIG: &str = "/etc/kvd/kvd.toml";
@@ -25,6 +25,8 @@ pub(super) struct LocalNode {
     pub(super) endpoint: Option<String>,
     cluster: Option<ClusterId>,
     cluster_name: Option<String>,
+    /// The directory with its certificates, if another program issues them.
+    certs_dir: PathBuf,
 }
 
 impl LocalNode {
@@ -61,12 +63,21 @@ impl LocalNode {
             };
         let socket = place("socket", SOCKET, SYSTEM_SOCKET);
         let cluster = id.or_else(|| cluster_of_data(&place("data", DATA, DEFAULT_DATA)).ok());
+        let certs_dir = from_variable("cluster", "certs_dir").map_or_else(
+            || {
+                config
+                    .with_file_name("")
+                    .join(in_file("cluster", "certs_dir").unwrap_or_default())
+            },
+            PathBuf::from,
+        );
         let default_name = cluster.map(|_| DEFAULT_NAME.to_owned());
         LocalNode {
             endpoint: (!socket.as_os_str().is_empty())
                 .then(|| format!("unix:{}", socket.display())),
             cluster,
             cluster_name: of_cluster("name").or(default_name),
+            certs_dir,
         }
     }
 
@@ -74,7 +85,17 @@ impl LocalNode {
     pub(super) fn is_in_cluster_of(&self, context: &Context) -> bool {
         let name = self.cluster_name.as_deref().unwrap_or_default();
         let id = self.cluster.unwrap_or(ClusterId::NONE);
-        owner(context).is_some_and(|owner| owner.belongs_to(id, name))
+        // Clusters with different CAs may have the same name.
+        owner(context).is_some_and(|owner| {
+            owner.belongs_to(id, name)
+                && (owner.cluster_name().is_none() || self.shares_ca(context))
+        })
+    }
+
+    fn shares_ca(&self, context: &Context) -> bool {
+        let read = |file: &Path| pem::certificates(&std::fs::read(file).ok()?).ok();
+        let files = read(&self.certs_dir.join("ca.crt")).zip(read(&context.ca));
+        files.is_some_and(|(own, other)| own.iter().any(|ca| other.contains(ca)))
     }
 }
 

@@ -11,7 +11,7 @@ use serde_json::Value;
 use crate::cli::{ContextVerb, Global};
 use crate::command::Answer;
 use crate::command::confirm::confirm;
-use crate::connect::{Doubt, contexts_file};
+use crate::connect::{caveat_of_default, contexts_file};
 use crate::document::Document as _;
 use crate::document::access::{
     ContextChanged, ContextFacts, ContextList, ContextShown, WouldRemoveContext,
@@ -30,8 +30,7 @@ pub(crate) fn run(verb: ContextVerb, global: &Global) -> Result<Answer, Fault> {
                 contexts.default = Some(name.clone());
                 Ok::<_, Fault>(context)
             })?;
-            let but =
-                Doubt::about(&name, &context).map(|doubt| format!(", but {}", doubt.warning()));
+            let but = caveat_of_default(&name, &context).map(|caveat| format!(", but {caveat}"));
             let text = format!("{name} is now the default{}", but.unwrap_or_default());
             Ok(done(text, &name, global))
         }
@@ -74,7 +73,7 @@ pub(crate) fn run(verb: ContextVerb, global: &Global) -> Result<Answer, Fault> {
         ContextVerb::Add {
             name,
             if_not_exists,
-        } => with_doubt(
+        } => with_caveat(
             share::add(&file, &name, if_not_exists, global)?,
             &file,
             global,
@@ -97,7 +96,7 @@ pub(crate) fn run(verb: ContextVerb, global: &Global) -> Result<Answer, Fault> {
             file: from,
             name,
             if_not_exists,
-        } => with_doubt(
+        } => with_caveat(
             share::import(&file, &from, name, if_not_exists, global)?,
             &file,
             global,
@@ -106,14 +105,13 @@ pub(crate) fn run(verb: ContextVerb, global: &Global) -> Result<Answer, Fault> {
 }
 
 /// A first context becomes the default, which may not be enough to select its cluster.
-fn with_doubt(answer: Answer, file: &Path, global: &Global) -> Result<Answer, Fault> {
+fn with_caveat(answer: Answer, file: &Path, global: &Global) -> Result<Answer, Fault> {
     let all = contexts::read(file)?;
     if let Some(name) = &all.default
         && let Some(context) = all.contexts.get(name)
-        && let Some(doubt) = Doubt::about(name, context)
+        && let Some(caveat) = caveat_of_default(name, context)
     {
-        let warning = doubt.warning();
-        Printer::new(global).note(format_args!("note: the default is {name}, but {warning}"));
+        Printer::new(global).note(format_args!("note: the default is {name}, but {caveat}"));
     }
     Ok(answer)
 }

@@ -18,7 +18,7 @@ use serde_json::Value;
 
 use crate::cli::{Global, InitArgs};
 use crate::command::Answer;
-use crate::connect::{Doubt, contexts_file, read_pem};
+use crate::connect::{caveat_of_default, contexts_file, read_pem};
 use crate::document::Document as _;
 use crate::document::cluster::{ClusterCreated, ClusterName, FoundingNode};
 use crate::exit::ExitCode;
@@ -173,7 +173,7 @@ struct Added {
     replaced: bool,
     /// The previous default context, if it was another one.
     default_before: Option<String>,
-    doubt: Option<Doubt>,
+    caveat: Option<String>,
 }
 
 fn add_context(file: &Path, name: &str, dir: &Path, nodes: &[NewNode]) -> Result<Added, Fault> {
@@ -182,14 +182,14 @@ fn add_context(file: &Path, name: &str, dir: &Path, nodes: &[NewNode]) -> Result
         .map_err(|error| Fault::new(ExitCode::Internal, format!("{}: {error}", dir.display())))?;
     let endpoints = nodes.iter().map(|node| node.address.clone()).collect();
     let context = bootstrap::admin_context(&dir, endpoints);
-    let doubt = Doubt::about(name, &context);
+    let caveat = caveat_of_default(name, &context);
     contexts::update(file, |contexts| {
         let default_before = contexts.default.replace(name.to_owned());
         Ok(Added {
             file: file.to_owned(),
             replaced: contexts.contexts.insert(name.to_owned(), context).is_some(),
             default_before: default_before.filter(|before| before != name),
-            doubt,
+            caveat,
         })
     })
 }
@@ -326,8 +326,8 @@ impl View for Made {
                 }
                 None => String::new(),
             };
-            lines.push(match &added.doubt {
-                Some(doubt) => format!("But {}.", doubt.warning()),
+            lines.push(match &added.caveat {
+                Some(caveat) => format!("But {caveat}."),
                 None => format!(
                     "Commands without --context, such as kvctl del, go to {} from now on{before}.",
                     self.name
@@ -338,8 +338,11 @@ impl View for Made {
         lines.push(format!(
             "Next, on each node with its own bundle:  kvd join {first} --start"
         ));
-        let doubt = self.context.as_ref().and_then(|added| added.doubt.as_ref());
-        let flag = doubt.map_or_else(String::new, |_| format!("--context {} ", self.name));
+        let caveat = self
+            .context
+            .as_ref()
+            .and_then(|added| added.caveat.as_ref());
+        let flag = caveat.map_or_else(String::new, |_| format!("--context {} ", self.name));
         lines.push(format!(
             "Then:                                    kvctl {flag}health --wait 30s"
         ));

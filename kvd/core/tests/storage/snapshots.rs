@@ -466,7 +466,7 @@ fn newer_format_is_refused_by_name_and_nothing_older_is_used() {
     let fs = with_two();
     let file = open_snapshots(&fs).list().unwrap().pop().unwrap().file;
     let mut bytes = fs.bytes(&file);
-    bytes[8..12].copy_from_slice(&9u32.to_le_bytes());
+    bytes[8..12].copy_from_slice(&10u32.to_le_bytes());
     let crc = crc32fast::hash(&bytes[..12]);
     bytes[12..16].copy_from_slice(&crc.to_le_bytes());
     fs.set_bytes(&file, &bytes);

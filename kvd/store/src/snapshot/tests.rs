@@ -526,7 +526,10 @@ fn a_newer_version_is_named_and_a_length_takes_no_memory() {
     let newer = prelude(SNAPSHOT_VERSION + 1);
     assert_eq!(
         read(&newer).unwrap_err(),
-        SnapshotError::NewerVersion { found: 9, known: 8 }
+        SnapshotError::NewerVersion {
+            found: 10,
+            known: 9
+        }
     );
 
     let mut reader = SnapshotReader::new(StoreLimits::default());

@@ -22,7 +22,8 @@ KVCTL_CONTEXT=try --data-dir n1      | sock sock sock  | sock sock sock | down d
 --data-dir n1 --context prod         | no   no   no    | no   no   no   | no   no   no
 --data-dir n1 APP                    | no   no   no    | no   no   no   | no   no   no
 -e unix:n1/kvd.sock                  | sock sock sock  | sock sock sock | down down down
-KVCTL_ENDPOINTS=unix:n1/kvd.sock     | sock sock sock  | sock sock sock | down down down
+ADMIN                                | sock sock sock  | sock sock sock | down down down
+KVCTL_CONTEXT=try ADMIN              | no   no   no    | no   no   no   | no   no   no
 -e unix:n1/kvd.sock --context prod   | no   no   no    | no   no   no   | no   no   no
 -e unix:n1/kvd.sock APP CA           | no   no   no    | no   no   no   | no   no   no
 -e unix:n1/kvd.sock CA               | no   no   no    | no   no   no   | no   no   no
@@ -78,6 +79,7 @@ impl Machine {
         let other_node = self.prod.nodes.last().expect("a node").address;
         let line = line
             .replace(" N2", &format!(" {other_node}"))
+            .replace("ADMIN", "KVCTL_ENDPOINTS=unix:n1/kvd.sock")
             .replace("APP", "--cert app.pem --key app.key")
             .replace("CA", "--ca secrets/ca.pem");
         let mut command = self.prod.kvctl_command(&[]);
@@ -229,6 +231,29 @@ fn commands_that_set_the_default_say_that_it_is_not_enough() {
     let made = run("newer", "init try n1=127.0.0.1:1 --dir made").text();
     assert!(names_both(&made) && !made.contains("from now on"), "{made}");
     assert!(made.contains("kvctl --context try health"), "{made}");
+}
+
+#[test]
+fn commands_that_set_the_default_name_a_variable_that_goes_before_it() {
+    let machine = Machine::new(1);
+    let run = |node, line: &str| machine.run(node, "none", line).ok();
+    for node in [Node::Absent, Node::Running] {
+        for (name, value) in [
+            ("KVCTL_CONTEXT", "prod"),
+            ("KVCTL_ENDPOINTS", "unix:n1/kvd.sock"),
+        ] {
+            let init = format!("init new n1=127.0.0.1:1 --dir {name}-{node:?}");
+            for line in [&init, "context use try"] {
+                let told = run(node, &format!("{name}={value} {line}"));
+                assert!(
+                    told.contains(name) && !told.contains("from now on"),
+                    "{told}"
+                );
+            }
+        }
+        let told = run(node, "KVCTL_CONTEXT=try context use try");
+        assert_eq!(told, "try is now the default\n");
+    }
 }
 
 #[test]

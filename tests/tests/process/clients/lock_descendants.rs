@@ -2,7 +2,7 @@
 
 use std::os::unix::process::CommandExt as _;
 
-use kvd_tests::{Background, Cluster, eventually, is_running};
+use kvd_tests::{Background, Cluster, Terminal, eventually, is_running};
 use rustix::process::{Pid, Signal, getpgid, kill_process, kill_process_group};
 
 const LOCK: &[&str] = &["lock", "job", "--ttl", "1h", "--grace", "200ms"];
@@ -74,6 +74,39 @@ fn descendants_end_before_kvctl_at_a_signal_or_a_lost_lock() {
     cluster.kvctl_line("del job/ --prefix").ok();
     assert_eq!(kvctl.end(), Some(5));
     assert!(have_ended(&family));
+}
+
+/// `timeout` and service managers signal the command too, so it may exit before `kvctl` has noticed
+/// anything. A pause of `kvctl` lets it find both events at once.
+#[test]
+fn descendants_end_if_the_command_exits_at_a_signal_for_the_group() {
+    let cluster = cluster();
+    let script = format!("trap 'exit 0' TERM; echo $$; {FAMILY}; wait");
+    for verb in [LOCK, WATCH].repeat(2) {
+        let mut kvctl = start(&cluster, verb, &script);
+        let all = [(); 5].map(|()| kvctl.line());
+        let group = getpgid(Some(pid(&all[0]))).expect("it runs");
+        kvctl.send(Signal::STOP);
+        kill_process_group(group, Signal::TERM).expect("it runs");
+        eventually("the end of the command", || !is_running(&all[0]));
+        kvctl.send(Signal::CONT);
+        assert_eq!(kvctl.end(), Some(0));
+        assert!(have_ended(&all), "{verb:?}");
+    }
+}
+
+#[test]
+fn descendants_end_if_the_command_exits_at_ctrl_c() {
+    let cluster = cluster();
+    let script = "trap 'exit 130' INT; setsid -f sh -c 'echo $$ >daemon; echo ready; exec sleep 90 <&- >&- 2>&-'; sleep 90";
+    let mut command = cluster.kvctl_command(LOCK);
+    command.args(["--", "sh", "-c", script]);
+    let mut terminal = Terminal::start(&command, 80, 24);
+    terminal.wait_for(&["ready"]);
+    terminal.press("\x03");
+    assert_eq!(terminal.end().0, 130);
+    let daemon = std::fs::read_to_string(cluster.home().join("daemon")).expect("it was written");
+    assert!(!is_running(daemon.trim()));
 }
 
 /// A supervisor sends KILL if TERM takes too long. By then the command itself may have left.

@@ -78,8 +78,13 @@ impl Replica {
         let Ok(envelope) = CommandEnvelope::decode(payload) else {
             return;
         };
-        let Ok(Command::Rights(changes)) = Command::decode(envelope.command) else {
-            return;
+        let changes: Vec<String> = match Command::decode(envelope.command) {
+            Ok(Command::Rights(changes)) => changes.iter().map(ToString::to_string).collect(),
+            Ok(Command::Guard {
+                closes_http: true, ..
+            }) => vec!["close plain HTTP".into()],
+            Ok(Command::BeginVersion10 { .. }) => vec!["hold users to their roles".into()],
+            _ => return,
         };
         for change in changes {
             tracing::info!(target: "kvd::driver::rights", by = envelope.principal.user(), %change, index, "rights changed");

@@ -15,8 +15,7 @@ fn one_command_makes_a_client_for_one_prefix() {
     let cluster = Cluster::builder().nodes(1).build();
     let issued = cluster.kvctl_line("cert issue app --prefix app/ --prefix logs/");
     assert_says(&issued, "read and write the keys under `logs/`");
-    assert_says(&issued, "only after kvctl auth enable");
-    cluster.kvctl_line("auth enable").ok();
+    assert!(!issued.stderr.contains("auth"), "{issued:?}");
     let app = Owner(&cluster, "app");
     app.run("set app/k 1").ok();
     app.is_refused("set apple 1", "may not write the key `apple`");

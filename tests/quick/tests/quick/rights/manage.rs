@@ -53,10 +53,8 @@ fn grant_adds_to_a_right_and_revoke_takes_only_its_part() {
     let cluster = Cluster::builder().nodes(1).build();
     let run = |line: &str| cluster.kvctl_line(line);
     run("role add r").ok();
-    assert_says(
-        &run("role grant r a/ --prefix --read"),
-        "only after kvctl auth enable",
-    );
+    let granted = run("role grant r a/ --prefix --read").expect_code(0);
+    assert!(!granted.stderr.contains("auth"), "{granted:?}");
     run("role grant r a/ --prefix --write").ok();
     assert_eq!(
         run("role show r").ok(),

@@ -185,3 +185,20 @@ fn trusted_certificate_that_is_no_ca_for_clients_signs_for_none() {
     let told = site.fails(78, "mv tls.pem tls.crt; exec kvd run");
     assert_has(&told, "does not verify");
 }
+
+/// Such certificates have no id of a cluster, only its name.
+#[test]
+fn context_of_a_namesake_with_another_ca_is_not_that_of_the_local_node() {
+    let [site, namesake] = [(); 2].map(|()| Site::start(OWN_CA));
+    let kvctl = "env -u KVCTL_ENDPOINTS -u KVCTL_CA -u KVCTL_CERT -u KVCTL_KEY kvctl";
+    for (name, owner, code) in [("own", &site, 0), ("other", &namesake, 2)] {
+        let [ca, cert, key] = ["ca.crt", "ops.pem", "ops.key"].map(|file| owner.cluster.file(file));
+        let address = owner.cluster.address(1);
+        site.run(&format!(
+            "export KVCTL_CONFIG={name}.toml
+             {kvctl} context add {name} -e {address} --ca {ca:?} --cert {cert:?} --key {key:?}
+             {kvctl} get k"
+        ))
+        .expect_code(code);
+    }
+}

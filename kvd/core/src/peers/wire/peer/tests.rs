@@ -433,9 +433,12 @@ fn cut_extended_and_unknown_frames_are_refused() {
         decode(CLUSTER, Bytes::from_static(&[1, 99])),
         Err(DecodeError::Malformed.into())
     );
-    let newer = DecodeError::NewerVersion { found: 9, known: 8 };
+    let newer = DecodeError::NewerVersion {
+        found: 10,
+        known: 9,
+    };
     assert_eq!(
-        decode(CLUSTER, Bytes::from_static(&[9, 0])),
+        decode(CLUSTER, Bytes::from_static(&[10, 0])),
         Err(newer.into())
     );
 }
