@@ -37,28 +37,26 @@ fn init_names_the_hosts_of_each_node_and_join_writes_its_etcd_address() {
     let command = "etcdctl --endpoints https://198.51.100.1:2379,https://DB.example.org:2379 \
                    --cacert prod/ca.pem --cert prod/admin.pem --key prod/admin.key";
     assert!(made.contains(command), "{made}");
-    for (node, version, etcd, own) in [
+    for (node, etcd, own) in [
         (
             "a",
-            4,
             Some("198.51.100.1:2379"),
             "192.0.2.1 127.0.0.1 198.51.100.1 lb.example.org a.example.org localhost ::1",
         ),
         (
             "b",
-            4,
             Some("0.0.0.0:2379"),
             "db.example.org 127.0.0.1 lb.example.org localhost ::1",
         ),
         (
             "c",
-            1,
             None,
             &format!("2001:db8::3 2001:db8::4 lb.example.org {LOOPBACK}"),
         ),
     ] {
         let file = format!("prod/{node}.kvd");
-        assert!(read(&cluster, &file).starts_with(&format!("kvd-bundle {version}\n")));
+        // This version can close plain HTTP.
+        assert!(read(&cluster, &file).starts_with("kvd-bundle 5\n"));
         cluster.kvd(&["join", &file, "--dir", node]).ok();
         assert_eq!(hosts(&read(&cluster, &format!("{node}/tls/node.pem"))), own);
         assert_eq!(etcd_listen(&cluster, node).as_deref(), etcd);
