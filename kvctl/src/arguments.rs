@@ -64,8 +64,9 @@ pub(crate) fn parse(
         export_format::override_variable(&mut cli);
     }
     let is_typed = |id| matches.value_source(id) == Some(ValueSource::CommandLine);
+    let is_inherited = std::env::var_os(crate::subprocess::TYPED_ENDPOINTS).is_some();
     cli.global.overrides_context =
-        (is_typed("endpoints") || is_typed("dirs")) && !is_typed("context");
+        (is_typed("endpoints") || is_typed("dirs") || is_inherited) && !is_typed("context");
     cli.global.signs_bundles = matches!(
         matches
             .subcommand()

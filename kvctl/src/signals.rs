@@ -16,7 +16,6 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 
-const STOPS: [Signal; 2] = [Signal::SIGTERM, Signal::SIGINT];
 const OTHERS: [Signal; 6] = [
     Signal::SIGHUP,
     Signal::SIGQUIT,
@@ -51,16 +50,13 @@ impl Signals {
     }
 
     fn open() -> io::Result<Signals> {
-        let is_ignored = own_set("SigIgn:");
-        let mut set = SigSet::from_iter(STOPS);
-        // `nohup` ignores HUP, and a shell ignores QUIT for a command with `&`.
-        set.extend(OTHERS.into_iter().filter(|signal| !is_ignored(*signal)));
+        let set: SigSet = received().collect();
         set.thread_block()?;
         let source = SignalFd::with_flags(&set, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)?;
         Ok(Signals {
             readiness: Receiver::from_owned_fd_unchecked(source.as_fd().try_clone_to_owned()?)?,
             source,
-            ignores_ctrl_c: is_ignored(Signal::SIGINT),
+            ignores_ctrl_c: own_set("SigIgn:")(Signal::SIGINT),
         })
     }
 
@@ -127,8 +123,17 @@ fn failed(error: io::Error) -> Fault {
 
 /// Whether one of the signals has arrived, and [`Signals`] has not taken it yet.
 pub(crate) fn is_pending() -> bool {
-    let pending = own_set("ShdPnd:");
-    STOPS.into_iter().chain(OTHERS).any(pending)
+    received().any(own_set("ShdPnd:"))
+}
+
+/// The signals that [`Signals`] receives. `nohup` ignores HUP, and a shell ignores QUIT for a command
+/// with `&`.
+fn received() -> impl Iterator<Item = Signal> {
+    let is_ignored = own_set("SigIgn:");
+    let others = OTHERS
+        .into_iter()
+        .filter(move |signal| !is_ignored(*signal));
+    [Signal::SIGTERM, Signal::SIGINT].into_iter().chain(others)
 }
 
 /// A set of signals from the status of this process, as a test for its members.

@@ -12,6 +12,9 @@ use crate::arguments::socket_in;
 use crate::cli::Cli;
 use crate::job::tied;
 
+/// Set if `KVCTL_ENDPOINTS` stands for an option, and so overrides `KVCTL_CONTEXT`.
+pub(crate) const TYPED_ENDPOINTS: &str = "KVCTL_TYPED_ENDPOINTS";
+
 /// Global options as environment variables, so that the options of a command override them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Inherited(Vec<(OsString, OsString)>);
@@ -39,6 +42,10 @@ impl Inherited {
             let sockets: Vec<String> = dirs.map(|dir| socket_in(dir.as_ref())).collect();
             self.0
                 .push(("KVCTL_ENDPOINTS".into(), sockets.join(",").into()));
+        }
+        let is_typed = |id| matches.value_source(id) == Some(ValueSource::CommandLine);
+        if (is_typed("endpoints") || is_typed("dirs")) && !is_typed("context") {
+            self.0.push((TYPED_ENDPOINTS.into(), "1".into()));
         }
         self
     }

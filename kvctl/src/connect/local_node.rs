@@ -92,10 +92,11 @@ impl LocalNode {
         })
     }
 
+    /// Whether the context trusts only CAs that this node trusts too.
     fn shares_ca(&self, context: &Context) -> bool {
         let read = |file: &Path| pem::certificates(&std::fs::read(file).ok()?).ok();
         let files = read(&self.certs_dir.join("ca.crt")).zip(read(&context.ca));
-        files.is_some_and(|(own, other)| own.iter().any(|ca| other.contains(ca)))
+        files.is_some_and(|(own, other)| other.iter().all(|ca| own.contains(ca)))
     }
 }
 

@@ -6,7 +6,6 @@ mod existing;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use kvd_api::members::is_on_loopback;
 use kvd_api::names::{bracketed, check_name};
 use kvd_client::bootstrap::{self, BootstrapError, Extras, NewCluster, NewNode};
 use kvd_client::bundle::BundleError;
@@ -73,7 +72,7 @@ pub(crate) fn init(args: &InitArgs, global: &Global) -> Result<Answer, Fault> {
         cluster: founding.cluster(),
         nodes: founding.nodes().to_vec(),
         extras: founding.extras().clone(),
-        closes_http,
+        closes_http: founding.extras().closes_http(),
         dir,
         context,
     }))
@@ -242,8 +241,7 @@ impl Made {
     }
 
     fn http_line(&self) -> Option<String> {
-        let is_on_servers = self.nodes.iter().any(|node| !is_on_loopback(&node.address));
-        (self.closes_http || is_on_servers).then(|| {
+        self.closes_http.then(|| {
             "Plain HTTP serves only probes, status and metrics; kvctl auth http open changes that."
                 .to_owned()
         })

@@ -173,8 +173,13 @@ fn commands_that_sign_or_start_kvctl_have_the_same_target() {
         let refused = machine.run(Node::Running, "try", line).expect_code(2);
         assert!(names_both(&refused.stderr), "{refused:?}");
     }
-    let shell = machine.command(Node::Absent, "try", "--data-dir n1 shell");
-    assert_eq!(run_command(shell, b"get cluster\n").ok(), "prod");
+    for line in [
+        "--data-dir n1 shell",
+        "KVCTL_CONTEXT=try -e unix:n1/kvd.sock shell",
+    ] {
+        let shell = machine.command(Node::Absent, "try", line);
+        assert_eq!(run_command(shell, b"get cluster\n").ok(), "prod");
+    }
     let on_socket = |line| machine.run(Node::Absent, "try", &format!("--data-dir n1 {line}"));
     on_socket("health --wait 30s").ok();
     on_socket("backup save saved --consistency local").ok();

@@ -1,6 +1,7 @@
 //! Tests that no process of a command outlives its lock, or the `kvctl` that has started it.
 
 use std::os::unix::process::CommandExt as _;
+use std::process::Command;
 
 use kvd_tests::{Background, Cluster, Terminal, eventually, is_running};
 use rustix::process::{Pid, Signal, getpgid, kill_process, kill_process_group};
@@ -107,6 +108,25 @@ fn descendants_end_if_the_command_exits_at_ctrl_c() {
     assert_eq!(terminal.end().0, 130);
     let daemon = std::fs::read_to_string(cluster.home().join("daemon")).expect("it was written");
     assert!(!is_running(daemon.trim()));
+}
+
+/// Such a signal stays pending for ever.
+#[test]
+fn signal_that_is_ignored_and_blocked_does_not_keep_the_lock() {
+    let cluster = cluster();
+    let line = "exec env --ignore-signal=HUP --block-signal=HUP \"$@\" -- sh -c \"kill -HUP $$\"";
+    let kvctl = cluster.kvctl_command(LOCK);
+    let mut command = Command::new("sh");
+    command
+        .args(["-c", line, "sh"])
+        .arg(kvctl.get_program())
+        .args(kvctl.get_args());
+    command.envs(
+        kvctl
+            .get_envs()
+            .filter_map(|(name, value)| Some((name, value?))),
+    );
+    assert_eq!(Background::start(command).end(), Some(0));
 }
 
 /// A supervisor sends KILL if TERM takes too long. By then the command itself may have left.

@@ -191,8 +191,13 @@ fn trusted_certificate_that_is_no_ca_for_clients_signs_for_none() {
 fn context_of_a_namesake_with_another_ca_is_not_that_of_the_local_node() {
     let [site, namesake] = [(); 2].map(|()| Site::start(OWN_CA));
     let kvctl = "env -u KVCTL_ENDPOINTS -u KVCTL_CA -u KVCTL_CERT -u KVCTL_KEY kvctl";
-    for (name, owner, code) in [("own", &site, 0), ("other", &namesake, 2)] {
-        let [ca, cert, key] = ["ca.crt", "ops.pem", "ops.key"].map(|file| owner.cluster.file(file));
+    namesake.write("both.crt", site.read("ca.crt") + &namesake.read("ca.crt"));
+    for (name, owner, ca, code) in [
+        ("own", &site, "ca.crt", 0),
+        ("other", &namesake, "ca.crt", 2),
+        ("both", &namesake, "both.crt", 2),
+    ] {
+        let [ca, cert, key] = [ca, "ops.pem", "ops.key"].map(|file| owner.cluster.file(file));
         let address = owner.cluster.address(1);
         site.run(&format!(
             "export KVCTL_CONFIG={name}.toml
