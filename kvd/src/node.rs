@@ -61,6 +61,7 @@ pub(crate) use self::{
     clients::unix_socket::tell_waiting,
     disk::room::free_bytes_beside_snapshot,
     http::waiting::WaitingPort,
+    links::questions::LEADER_FADES,
     trial::{check_owner, check_ports},
 };
 use crate::config::Config;

@@ -9,7 +9,7 @@ mod newcomers;
 pub(crate) mod other_cluster;
 pub(crate) mod overview;
 mod probes;
-mod questions;
+pub(super) mod questions;
 pub(crate) mod survey;
 
 use std::collections::BTreeSet;

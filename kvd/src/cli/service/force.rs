@@ -10,14 +10,12 @@ use kvd_store::machine::Machines;
 use super::{new_runtime, peer_port, token_of};
 use crate::config::{Config, Explicit};
 use crate::exit::{ExitCode, Failure};
+use crate::node::LEADER_FADES;
 use crate::offline::lost_quorum::{Survivors, plan_for};
 use crate::start::FORCE_FLAG;
 
 /// How long a node that has met a rival stays, so that the rival gives up too. Either may lack writes.
 const LINGER: Duration = Duration::from_secs(10);
-
-/// How long a learner of this node may still say that it has a leader, which would halt the new line.
-const LEADER_FADES: Duration = Duration::from_secs(4);
 
 pub(super) const FORCE_HINT: &str = "If no majority is left, stop all members, and start the one with the newest data with --force-new-cluster";
 
@@ -107,7 +105,9 @@ pub(super) fn go_on_alone(config: &Config) -> Result<(), Failure> {
         return Ok(());
     }
     if survivors.plan().has_quorum && survivors.running().is_some() {
-        std::thread::sleep(LEADER_FADES);
+        // A learner of this node that still says it has a leader would halt the new line. On a busy
+        // machine, its timers are late.
+        std::thread::sleep(LEADER_FADES + Duration::from_secs(1));
     }
     // The default counts too, if this node would found a cluster with it after the loss of its volume.
     let token = given.token.as_deref().map(token_of).or(flags.token);

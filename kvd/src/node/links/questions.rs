@@ -29,6 +29,10 @@ const PATIENCE: Duration = Duration::from_millis(1_500);
 const SERVED_TICKS: u64 = 5_000 / TICK_MS;
 /// Age at which the word of a quorum stops counting. A node asks for it once a second.
 const PROOF_LASTS: Duration = Duration::from_secs(3);
+/// How long after the end of its leader a node may still be heard to have one. Its question may wait
+/// for a port that is not open yet.
+#[cfg(feature = "server")]
+pub(crate) const LEADER_FADES: Duration = PROOF_LASTS.saturating_add(PATIENCE);
 /// Ticks for which `status` shows another line after its last answer.
 const SEEN_TICKS: u64 = 3 * ROUND_TICKS;
 
