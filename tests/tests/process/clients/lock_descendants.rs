@@ -41,6 +41,17 @@ fn have_ended(ids: &[String]) -> bool {
     !ids.iter().any(|id| is_running(id))
 }
 
+fn status_of(process: Pid) -> String {
+    std::fs::read_to_string(format!("/proc/{process}/status")).expect("it runs")
+}
+
+fn has_pending_chld(process: Pid) -> bool {
+    let status = status_of(process);
+    let mask = status.lines().find_map(|line| line.strip_prefix("ShdPnd:"));
+    let mask = u64::from_str_radix(mask.expect("a field").trim(), 16).expect("a number");
+    mask >> (Signal::CHILD.as_raw() - 1) & 1 == 1
+}
+
 #[test]
 fn descendants_end_when_kvctl_is_killed() {
     let cluster = cluster();
@@ -88,8 +99,9 @@ fn descendants_end_if_the_command_exits_at_a_signal_for_the_group() {
         let all = [(); 5].map(|()| kvctl.line());
         let group = getpgid(Some(pid(&all[0]))).expect("it runs");
         kvctl.send(Signal::STOP);
+        eventually("the pause", || status_of(group).contains("(stopped)"));
         kill_process_group(group, Signal::TERM).expect("it runs");
-        eventually("the end of the command", || !is_running(&all[0]));
+        eventually("the news of the command's end", || has_pending_chld(group));
         kvctl.send(Signal::CONT);
         assert_eq!(kvctl.end(), Some(0));
         assert!(have_ended(&all), "{verb:?}");
