@@ -65,8 +65,7 @@ pub(crate) fn parse(
     }
     let is_typed = |id| matches.value_source(id) == Some(ValueSource::CommandLine);
     let is_inherited = std::env::var_os(crate::subprocess::TYPED_ENDPOINTS).is_some();
-    cli.global.overrides_context =
-        (is_typed("endpoints") || is_typed("dirs") || is_inherited) && !is_typed("context");
+    cli.global.overrides_context = overrides_context(&matches, is_inherited);
     cli.global.signs_bundles = matches!(
         matches
             .subcommand()
@@ -88,6 +87,13 @@ pub(crate) fn parse(
         warn(&warning);
     }
     Ok(cli)
+}
+
+/// Whether an option names the endpoints, and at most a variable the context. `is_inherited` says that
+/// the endpoints were an option of the `kvctl` that has started this one.
+pub(crate) fn overrides_context(matches: &ArgMatches, is_inherited: bool) -> bool {
+    let is_typed = |id| matches.value_source(id) == Some(ValueSource::CommandLine);
+    (is_typed("endpoints") || is_typed("dirs") || is_inherited) && !is_typed("context")
 }
 
 /// The endpoint that `--data-dir` stands for.

@@ -8,7 +8,7 @@ use clap::CommandFactory as _;
 use clap::parser::ValueSource;
 use rustix::process::Signal;
 
-use crate::arguments::socket_in;
+use crate::arguments::{overrides_context, socket_in};
 use crate::cli::Cli;
 use crate::job::tied;
 
@@ -43,8 +43,7 @@ impl Inherited {
             self.0
                 .push(("KVCTL_ENDPOINTS".into(), sockets.join(",").into()));
         }
-        let is_typed = |id| matches.value_source(id) == Some(ValueSource::CommandLine);
-        if (is_typed("endpoints") || is_typed("dirs")) && !is_typed("context") {
+        if overrides_context(&matches, false) {
             self.0.push((TYPED_ENDPOINTS.into(), "1".into()));
         }
         self
