@@ -1,8 +1,8 @@
 //! Selects the cluster for a command and creates a client for it.
 //!
-//! `--endpoints` or `--data-dir` counts first, and then `--context`. Without them, the default context
-//! counts, or the node of this machine if there is none. If there are both, they must be of one
-//! cluster. Only flags, variables and files decide this: nothing is tried.
+//! `--endpoints` or `--data-dir` counts first, and then `--context`. Next comes the default context,
+//! and last the node of this machine. A default context beside a node of another cluster is
+//! refused. Only flags, variables and files decide this: nothing is tried.
 
 mod local_node;
 

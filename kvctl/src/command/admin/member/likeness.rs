@@ -152,7 +152,7 @@ fn choose_listeners(new: &mut NewNode, told: &[Told<'_>], ports: &mut Ports, pri
     }
 }
 
-/// The listener for a node on `host`. It is never open more widely than those of the members.
+/// The listener for a node on `host`. It is public only if every member's listener is.
 fn shared(
     told: &[Told<'_>],
     listener: fn(&NodeSettings) -> Option<SocketAddr>,
