@@ -99,7 +99,21 @@ fn recovered_behind_a_cut() -> Cluster {
     cluster
 }
 
-/// Waits until a recovered node has had the word of its quorum, which it stores.
+/// Starts n2 and n3, writes a key, and waits until both tell others that they have a leader. Before
+/// that, a recovered n1 would go on beside them, and halt them once it has a leader itself.
+fn start_old_majority(cluster: &mut Cluster) {
+    for node in &mut cluster.nodes[N2..] {
+        let file = node.data_dir().join("freshness");
+        if file.exists() {
+            std::fs::remove_file(file).expect("the test owns the directory");
+        }
+        node.start();
+    }
+    set_at(cluster, N2, "majority");
+    cluster.nodes[N2..].iter().for_each(wait_until_proven);
+}
+
+/// Waits until a node has had the word of its quorum, which it stores.
 fn wait_until_proven(node: &NodeProcess) {
     let file = node.data_dir().join("freshness");
     eventually("the word of a quorum", || file.exists());
@@ -163,9 +177,7 @@ fn nodes_that_go_on_beside_a_halted_line_report_the_split() {
     cluster.wait_converged();
     cluster.nodes.iter_mut().for_each(NodeProcess::kill);
     apply(&cluster, N1);
-    cluster.nodes[N2].start();
-    cluster.nodes[N3].start();
-    set_at(&cluster, N2, "majority");
+    start_old_majority(&mut cluster);
     cluster.nodes[N1].start();
     for node in &cluster.nodes {
         eventually("the node to report the split", || {
@@ -188,9 +200,7 @@ fn earlier_line_that_boots_first_halts_for_good() {
     cluster.nodes[N1].start();
     set_at(&cluster, N1, "recovered");
     cluster.nodes[N1].kill();
-    cluster.nodes[N2].start();
-    cluster.nodes[N3].start();
-    set_at(&cluster, N2, "majority");
+    start_old_majority(&mut cluster);
     let watch = watch_over_http(&cluster.nodes[N2]);
     cluster.nodes[N1].start();
     let halts = |node: &NodeProcess| node.log().matches("stays halted").count();
@@ -262,9 +272,7 @@ fn clients_move_on_from_a_halted_node() {
     let mut cluster = Cluster::start();
     cluster.nodes.iter_mut().for_each(NodeProcess::kill);
     apply(&cluster, N1);
-    cluster.nodes[N2].start();
-    cluster.nodes[N3].start();
-    set_at(&cluster, N2, "majority");
+    start_old_majority(&mut cluster);
     cluster.nodes[N1].start();
     cluster.nodes[N1].wait_logged("stopped serving");
     assert_clients_move_on(&mut cluster, |_| {});
