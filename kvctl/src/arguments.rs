@@ -17,10 +17,10 @@ use std::path::Path;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
-use clap::{Arg, ArgMatches, Command, FromArgMatches as _};
+use clap::{Arg, ArgMatches, Args as _, Command, FromArgMatches as _, Subcommand as _};
 use kvd_client::node_dir;
 
-use crate::cli::{Cli, help};
+use crate::cli::{Cli, Global, Verb, help};
 
 /// Names of commands in other tools, and the commands of `kvctl` that they may stand for.
 const SYNONYMS: &[(&str, &[&str])] = &[
@@ -56,8 +56,22 @@ pub(crate) fn parse(
     words: impl IntoIterator<Item = OsString>,
     mut warn: impl FnMut(&str),
 ) -> Result<Cli, clap::Error> {
-    let mut root = help::command();
-    let matches = matches(&mut root, words.into_iter().collect(), &mut warn)?;
+    let words: Vec<OsString> = words.into_iter().collect();
+    let mut root = named_commands(&words);
+    let mut warnings = Vec::new();
+    let matches = match matches(&mut root, words.clone(), |text| {
+        warnings.push(text.to_owned())
+    }) {
+        Ok(matches) => {
+            warnings.iter().for_each(|text| warn(text));
+            matches
+        }
+        // Help and suggestions need all commands.
+        Err(_) => {
+            root = help::command();
+            matches(&mut root, words, &mut warn)?
+        }
+    };
     let mut cli = Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut root))?;
     cli.global.has_timeout = matches.value_source("timeout") != Some(ValueSource::DefaultValue);
     if matches.value_source("output") == Some(ValueSource::EnvVariable) {
@@ -87,6 +101,20 @@ pub(crate) fn parse(
         warn(&warning);
     }
     Ok(cli)
+}
+
+/// A tree without help, and with only the commands whose names are among the words. To build the whole
+/// tree takes as long as a request with its handshake.
+fn named_commands(words: &[OsString]) -> Command {
+    let is_named = |verb: &&Command| {
+        let mut names = verb.get_all_aliases().chain([verb.get_name()]);
+        names.any(|name| words.iter().any(|word| word == name))
+    };
+    let verbs = Verb::augment_subcommands(Command::new("kvctl"));
+    Global::augment_args(Command::new("kvctl"))
+        .subcommand_required(true)
+        .disable_help_subcommand(true)
+        .subcommands(verbs.get_subcommands().filter(is_named).cloned())
 }
 
 /// Whether an option names the endpoints, and at most a variable the context. `is_inherited` says that
