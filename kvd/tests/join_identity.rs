@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use kvd::exit::{ExitCode, Failure};
-use kvd::identity::{self, NewIdentity, NodeIdentity, Seen};
-use kvd::lineage::{Lacks, Refused};
-use kvd::wire::client::MemberAddress;
+use kvd_api::protocol::MemberAddress;
+use kvd_core::peers::lineage::{Lacks, Refused};
+use kvd_core::storage::identity::{self, NewIdentity, NodeIdentity, Seen};
 use raft_log::Fs as _;
 use raft_log::fs::SimFs;
 use raft_net::ClusterId;
@@ -164,7 +164,7 @@ fn a_directory_in_use_is_not_opened_a_second_time_and_nothing_in_it_changes() {
 }
 
 /// A peer of an older release reports only its current start. Peers of this release must prove
-/// more, see `kvd::admission`.
+/// more, see `kvd_core::peers::admission`.
 #[test]
 fn peer_of_an_older_release_with_a_lower_count_or_another_id_is_stale() {
     let fs = joined(1);

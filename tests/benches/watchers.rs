@@ -8,7 +8,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use kvd::kv::command::KeyRange;
-use kvd::wire::client::Response;
+use kvd_api::protocol::Response;
 use kvd_tests::{Cluster, RawClient, bench_arguments, machine_facts};
 
 const TRIALS: usize = 3;

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use kvd::durable_file;
+use kvd_client::durable_file;
 use raft_net::ClusterId;
 use raft_net::pki::{Authority, Validity, read_certificate};
 

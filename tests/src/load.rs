@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kvd::client::{Client, ClientError, ClientOptions};
 use kvd::kv::command::{Command, KeyRange, KeyValue, Op, OpResult, RangeQuery};
-use kvd::wire::client::Consistency;
+use kvd_api::protocol::Consistency;
 use raft_net::Credentials;
 use tokio::runtime::Runtime;
 use tokio::task::LocalSet;

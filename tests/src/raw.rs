@@ -6,7 +6,7 @@ use std::os::unix::net::UnixStream;
 use kvd::kv::command::{Command, KeyRange, command_crc};
 use kvd::kv::envelope::SessionRef;
 use kvd::kv::history::{Position, WatchQuery};
-use kvd::wire::client::{Request, RequestFrame, Response, ResponseFrame};
+use kvd_api::protocol::{Request, RequestFrame, Response, ResponseFrame};
 
 use crate::{NodeProcess, PATIENCE};
 

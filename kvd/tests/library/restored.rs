@@ -13,7 +13,7 @@ use kvd::kv::envelope::{CommandEnvelope, SessionRef};
 use kvd::kv::limits::StoreLimits;
 use kvd::node::Node;
 use kvd::restore::FirstState;
-use kvd::wire::client::Consistency;
+use kvd_api::protocol::Consistency;
 
 use super::support::PATIENCE;
 

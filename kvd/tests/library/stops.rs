@@ -3,7 +3,7 @@
 use kvd::client::ClientError;
 use kvd::exit::{ExitCode, Failure};
 use kvd::machine::{Machines, State, StateMachine, SubmitError, View};
-use kvd::wire::client::Refusal;
+use kvd_api::protocol::Refusal;
 
 use super::support::{Cluster, Count, Counter, PATIENCE, TooMuch};
 

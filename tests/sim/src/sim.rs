@@ -13,7 +13,7 @@
 //!  shrink       Watchers, Timeline, Calls of the clients
 //! ```
 //!
-//! A tick of a node takes [`kvd::driver::TICK_MS`] by its own clock; simulated time is in
+//! A tick of a node takes [`kvd_core::driver::TICK_MS`] by its own clock; simulated time is in
 //! microseconds.
 
 mod actor;

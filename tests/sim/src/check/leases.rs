@@ -17,7 +17,7 @@ const LATE_US: Us = 1_000_000;
 /// Each change of the leader adds this much to [`LATE_US`].
 const LATE_PER_ELECTION_US: Us = 2_000_000;
 /// The resolution of a node's clock. A clock that stops for an outage is exact only to this.
-const TICK_US: Us = kvd::driver::TICK_MS * 1_000;
+const TICK_US: Us = kvd_core::driver::TICK_MS * 1_000;
 
 /// What the log says about one lease. Each time is that at which the entry was committed.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -12,7 +12,7 @@ use kvd::kv::envelope::SessionRef;
 use kvd::kv::history::{KeyChange, Position, WatchQuery};
 use kvd::kv::lease::LeaseChange;
 use kvd::kv::transaction::{Condition, Step, Transaction};
-use kvd::wire::client::{Consistency, Refusal, Request, Response};
+use kvd_api::protocol::{Consistency, Refusal, Request, Response};
 use kvd_store::view::{Freshness, View};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};

@@ -12,7 +12,7 @@ use kvd::kv::command::{
     Txn, command_crc,
 };
 use kvd::kv::envelope::SessionRef;
-use kvd::wire::client::{Consistency, Outcome, Refusal, Request, Response};
+use kvd_api::protocol::{Consistency, Outcome, Refusal, Request, Response};
 
 use super::scenario::Scenario;
 use super::{Place, Us};

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use kvd::admission::{Admission, AdmissionOptions};
-use kvd::identity::{IdentityError, NewIdentity, NodeIdentity};
-use kvd::lineage::{Incarnation, Lineage};
+use kvd_core::peers::admission::{Admission, AdmissionOptions};
+use kvd_core::peers::lineage::{Incarnation, Lineage};
+use kvd_core::storage::identity::{IdentityError, NewIdentity, NodeIdentity};
 use raft_core::{LogIndex, NodeId};
 use raft_log::fs::{Fs, SimFs};
 use raft_net::ClusterId;
@@ -50,7 +50,7 @@ impl Directory {
         let disk = SimFs::new(seed ^ IDENTITY);
         let data = Path::new(DATA);
         disk.create_dir_all(data).expect("the disk is sound");
-        kvd::identity::create(&disk, data, identity).expect("the disk is sound");
+        kvd_core::storage::identity::create(&disk, data, identity).expect("the disk is sound");
         let mut directory = Directory {
             disk,
             starts: BTreeSet::new(),

@@ -4,14 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use kvd::driver::{Driver, DriverOptions, Note};
-use kvd::identity::{NewIdentity, NodeIdentity};
 use kvd::kv::limits::CommandLimits;
-use kvd::log_worker::{LogReport, LogWorker};
 use kvd::machine::Machines;
-use kvd::recover::{RecoverOptions, Recovered, recover};
-use kvd::snapshots::SnapshotDir;
-use kvd::wire::client::MemberAddress;
+use kvd_api::protocol::MemberAddress;
+use kvd_core::driver::{Driver, DriverOptions, Note};
+use kvd_core::storage::identity::{NewIdentity, NodeIdentity};
+use kvd_core::storage::log_worker::{LogReport, LogWorker};
+use kvd_core::storage::open::{RecoverOptions, Recovered, recover};
+use kvd_core::storage::snapshots::SnapshotDir;
 use raft_core::{Config, Configuration, NodeId};
 use raft_log::fs::{File as _, Fs as _, SimFs};
 use raft_log::{Binding, Options, Reader, Wal};
@@ -307,7 +307,7 @@ impl SimNode {
 
     /// Duration of one tick of its clock, in simulated microseconds.
     pub(super) fn tick_us(&self, now: Us) -> Us {
-        kvd::driver::TICK_MS * 1_000 * 100 / self.clock_rate(now)
+        kvd_core::driver::TICK_MS * 1_000 * 100 / self.clock_rate(now)
     }
 
     /// Lets its process read the monotonic clock.
@@ -339,7 +339,7 @@ pub(super) struct Starting {
 fn new_disk(place: Place, directory: &Directory, seed: u64) -> SimFs {
     let disk = SimFs::new(seed);
     let data = Path::new(DATA);
-    let log = kvd::data_dir::log_dir(data);
+    let log = kvd_core::storage::data_dir::log_dir(data);
     Wal::create(&disk, &log, binding(id(place)), &LOG).expect("the disk is sound");
     let (path, identity) = directory.file(id(place));
     let file = disk.create_new(&path).expect("the disk is sound");

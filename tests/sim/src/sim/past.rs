@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kvd::lineage::Incarnation;
+use kvd_core::peers::lineage::Incarnation;
 use raft_core::{LogIndex, NodeId};
 
 /// The knowledge of one disk, process or message.

@@ -9,7 +9,7 @@ use std::fmt::Debug;
 use kvd::kv::command::{Command, CommandResult, KeyRange, OpResult, RangeQuery, command_crc};
 use kvd::kv::envelope::SessionRef;
 use kvd::kv::lease::LeaseChange;
-use kvd::wire::client::{Consistency, Request, Response};
+use kvd_api::protocol::{Consistency, Request, Response};
 use rand::RngExt;
 use rand::rngs::StdRng;
 

@@ -14,7 +14,7 @@ use crate::watch::Violation;
 
 /// One election timeout, in simulated microseconds.
 pub const ELECTION_TIMEOUT_US: Us =
-    super::node::ELECTION_TIMEOUT_TICKS as Us * kvd::driver::TICK_MS * 1_000;
+    super::node::ELECTION_TIMEOUT_TICKS as Us * kvd_core::driver::TICK_MS * 1_000;
 /// After all faults have ended, there must be a leader within this number of election timeouts.
 const LEADER_TIMEOUTS: u64 = 10;
 /// The same if only one member may be able to lead, because others were refused: after a slow disk

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::fmt;
 
-use kvd::events::record_of;
-use kvd::wire::peer::PeerMessage;
+use kvd_core::peers::wire::peer::PeerMessage;
+use kvd_core::records::record_of;
 use kvd_timeline::{Event, Record, Story, draw_svg, draw_text};
 
 use super::fault::Fault;

@@ -25,12 +25,12 @@ use bytes::Bytes;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use kvd::driver::{ClientId, Input};
 use kvd::kv::auth::{Principal, Role as PrincipalRole};
 use kvd::kv::limits::StoreLimits;
 use kvd::kv::store::Store;
-use kvd::wire::client::{Request, RequestFrame};
-use kvd::wire::peer::{self, PeerMessage};
+use kvd_api::protocol::{Request, RequestFrame};
+use kvd_core::driver::{ClientId, Input};
+use kvd_core::peers::wire::peer::{self, PeerMessage};
 use raft_core::{Configuration, Entry, EntryKind, LogIndex, NodeId, Role};
 
 use self::disks::Copies;
@@ -300,7 +300,7 @@ impl World {
             if done(self) {
                 return Ok(true);
             }
-            self.run_to((self.now + kvd::driver::TICK_MS * 1_000).min(until))?;
+            self.run_to((self.now + kvd_core::driver::TICK_MS * 1_000).min(until))?;
         }
         Ok(done(self))
     }

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use kvd::client::Client;
-use kvd::wire::client::MemberAddress;
+use kvd_api::protocol::MemberAddress;
 use kvd_tests::{Cluster, NodeProcess, Ran, client_options, eventually, free_port, open_runtime};
 
 const ID: u64 = 0x0123_4567_89ab_cdef;

@@ -4,7 +4,7 @@ mod probes;
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use kvd::durable_file;
+use kvd_client::durable_file;
 use kvd_tests::{Cluster, Https, Presented, eventually, free_port, http_request};
 use raft_net::pki::{Authority, Validity, read_certificate};
 

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::process::Command;
 
 use kvd::bundle::Bundle;
-use kvd::durable_file;
 use kvd::kv::rights::Denials;
+use kvd_client::durable_file;
 use kvd_tests::{Cluster, SelfStarted, http_request, run_command, scratch_root};
 use raft_net::pki::Authority;
 use serde_json::Value;

@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use kvd::identity;
 use kvd::kv::limits::StoreLimits;
 use kvd::kv::store::{Applied, Store};
 use kvd::machine::Machines;
-use kvd::recover::core_entries;
+use kvd_core::storage::identity;
+use kvd_core::storage::open::core_entries;
 use raft_core::EntryKind;
 use raft_log::fs::OsFs;
 use raft_log::{Binding, Options, Wal};

@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use kvd::kv::command::{Command, KeyRange, Op, RangeQuery, command_crc};
 use kvd::kv::envelope::SessionRef;
 use kvd::kv::transaction::Transaction;
-use kvd::wire::client::{Request, RequestFrame, Response, ResponseFrame};
+use kvd_api::protocol::{Request, RequestFrame, Response, ResponseFrame};
 use kvd_etcd_proto::{Method, PutRequest, PutResponse, RangeRequest, RangeResponse, json};
 use kvd_tests::{Cluster, EtcdAccess, NodeProcess, PATIENCE, RawClient, eventually, open_runtime};
 

@@ -1,7 +1,7 @@
 //! Tests what watchers cost a node, and answers that are too large for them.
 
 use kvd::kv::command::KeyRange;
-use kvd::wire::client::Response;
+use kvd_api::protocol::Response;
 use kvd_tests::{Cluster, RawClient};
 
 #[test]

@@ -10,7 +10,7 @@ use std::fs;
 use std::process::Command;
 
 use kvd::client::Client;
-use kvd::durable_file;
+use kvd_client::durable_file;
 use kvd_tests::{Background, Cluster, NodeProcess, PATIENCE, Ran, client_options, open_runtime};
 use raft_net::pki::{Authority, CertificateFacts, Validity, read_certificate};
 use raft_net::{Credentials, pem_blocks};

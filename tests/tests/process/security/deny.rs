@@ -4,8 +4,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use kvd::client::{Client, ClientOptions as KvdOptions};
-use kvd::durable_file;
 use kvd::kv::command::Op;
+use kvd_client::durable_file;
 use kvd_tests::{Cluster, Load, PATIENCE, client_options, eventually, open_runtime};
 use raft_net::pki::CertificateFacts;
 use raft_net::{

@@ -5,7 +5,7 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use kvd::durable_file;
+use kvd_client::durable_file;
 use kvd_tests::{Cluster, free_port};
 use raft_net::pem_blocks;
 use raft_net::pki::Authority;

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use kvd::durable_file;
+use kvd_client::durable_file;
 use kvd_tests::{Cluster, NodeProcess, eventually};
 use raft_net::pki::Validity;
 

@@ -1,10 +1,10 @@
 //! Tests a replica whose state has diverged although its log is correct: it must be rebuilt.
 
 use bytes::Bytes;
-use kvd::data_dir::snapshot_dir;
-use kvd::driver::HASH_EVERY;
 use kvd::kv::limits::StoreLimits;
 use kvd::kv::{SnapshotContext, SnapshotReader, SnapshotWriter};
+use kvd_core::driver::HASH_EVERY;
+use kvd_core::storage::data_dir::snapshot_dir;
 use kvd_tests::{Cluster, eventually};
 
 use kvd_tests::small_log::{overwrite, small_segments};

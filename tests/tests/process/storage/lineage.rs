@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use kvd::identity::NodeIdentity;
+use kvd_core::storage::identity::NodeIdentity;
 use kvd_tests::older_disk::{
     N1, N2, N3, assert_refused_and_nothing_lost, copy, new_without_n3, refused_write, set,
 };

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use kvd::client::ClientError;
 use kvd::kv::command::{KeyRange, RangeQuery};
-use kvd::wire::client::Consistency;
+use kvd_api::protocol::Consistency;
 
 use super::MIB;
 use super::rig::Rig;

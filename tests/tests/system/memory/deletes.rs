@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kvd::kv::command::{KeyRange, Op, RangeQuery};
-use kvd::wire::client::Consistency;
+use kvd_api::protocol::Consistency;
 
 use super::data::{self, Lot, STEPS_MAX};
 use super::rig::{Rig, with_groups};

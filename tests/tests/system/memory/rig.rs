@@ -313,6 +313,6 @@ fn programs_in_groups(dir: &Path, gauges: &[Arc<Gauge>]) -> Binaries {
     }
     script += &format!("esac\nexec '{}' \"$@\"\n", binaries().kvd.display());
     let (kvd, kvctl) = (dir.join("kvd"), binaries().kvctl.clone());
-    kvd::durable_file::replace(&kvd, script.as_bytes(), 0o755).expect("the test's own file");
+    kvd_client::durable_file::replace(&kvd, script.as_bytes(), 0o755).expect("the test's own file");
     Binaries { kvd, kvctl }
 }

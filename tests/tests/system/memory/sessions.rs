@@ -2,7 +2,7 @@
 
 use kvd::kv::command::{Command, KeyRange, Op, RangeQuery, Txn, command_crc};
 use kvd::kv::envelope::SessionRef;
-use kvd::wire::client::Request;
+use kvd_api::protocol::Request;
 use kvd_tests::RawClient;
 
 use super::data::{self, Lot};

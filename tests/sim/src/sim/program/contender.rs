@@ -6,7 +6,7 @@ use bytes::Bytes;
 use kvd::kv::command::{Compare, KeyValue, Op, Test};
 use kvd::kv::lock::{Participant, Standing};
 use kvd::kv::transaction::{Condition, Step, Transaction};
-use kvd::wire::client::Response;
+use kvd_api::protocol::Response;
 use rand::RngExt;
 use rand::rngs::StdRng;
 

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use kvd::kv::command::{Compare, KeyRange, KeyValue, Op, Test};
 use kvd::kv::lease::LeaseInfo;
 use kvd::kv::transaction::{Step, Transaction};
-use kvd::wire::client::Response;
+use kvd_api::protocol::Response;
 use rand::RngExt;
 use rand::rngs::StdRng;
 

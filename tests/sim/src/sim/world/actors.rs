@@ -1,8 +1,8 @@
 //! Lets watchers and holders act, and checks that no lease ends early and no watcher is refused
 //! without cause.
 
-use kvd::driver::{ClientId, Input, TICK_MS};
-use kvd::wire::client::ResponseFrame;
+use kvd_api::protocol::ResponseFrame;
+use kvd_core::driver::{ClientId, Input, TICK_MS};
 use kvd_store::view::View;
 
 use super::{ANSWER_US, Due, World};

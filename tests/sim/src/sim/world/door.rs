@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use kvd::admission::Knock;
+use kvd_core::peers::admission::Knock;
 
 use super::World;
 use super::links::Processes;

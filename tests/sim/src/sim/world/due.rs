@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use kvd::driver::{Input, SnapshotOrder};
-use kvd::lineage::Incarnation;
-use kvd::wire::client::Response;
+use kvd_api::protocol::Response;
+use kvd_core::driver::{Input, SnapshotOrder};
+use kvd_core::peers::lineage::Incarnation;
 use kvd_store::view::View;
 
 use crate::sim::past::Past;

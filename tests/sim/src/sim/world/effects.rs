@@ -3,10 +3,10 @@
 
 use bytes::Bytes;
 
-use kvd::driver::{ApplyOrder, Input, Output, SnapshotOrder};
-use kvd::log_worker::LogJob;
-use kvd::wire::client::ResponseFrame;
-use kvd::wire::peer::{self, PeerMessage};
+use kvd_api::protocol::ResponseFrame;
+use kvd_core::driver::{ApplyOrder, Input, Output, SnapshotOrder};
+use kvd_core::peers::wire::peer::{self, PeerMessage};
+use kvd_core::storage::log_worker::LogJob;
 use raft_core::{Entry, NodeId};
 use rand::RngExt;
 
@@ -61,7 +61,7 @@ impl World {
                 }
                 let entries = read
                     .ok()
-                    .and_then(|stored| kvd::recover::core_entries(stored).ok());
+                    .and_then(|stored| kvd_core::storage::open::core_entries(stored).ok());
                 let at = self.now + FETCH_US;
                 self.tell_at(at, place, Input::Fetched { fetch, entries });
                 Ok(())

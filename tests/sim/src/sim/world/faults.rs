@@ -135,7 +135,7 @@ impl World {
         }
         self.timeline.note(self.now, place, "told to stop");
         self.nodes[place].stopping = Some(down_us);
-        self.handle(place, kvd::driver::Input::Shutdown)
+        self.handle(place, kvd_core::driver::Input::Shutdown)
     }
 
     /// Ends a process whose driver has stopped: as in the daemon, the log finishes its work and is
@@ -195,11 +195,11 @@ impl World {
     }
 
     fn jump(&mut self, place: Place, ms: u64) -> Result<(), Violation> {
-        for _ in 0..ms / kvd::driver::TICK_MS {
+        for _ in 0..ms / kvd_core::driver::TICK_MS {
             if let Some(process) = &mut self.nodes[place].process {
-                process.clock_us += kvd::driver::TICK_MS * 1_000;
+                process.clock_us += kvd_core::driver::TICK_MS * 1_000;
             }
-            self.handle(place, kvd::driver::Input::Tick)?;
+            self.handle(place, kvd_core::driver::Input::Tick)?;
         }
         Ok(())
     }

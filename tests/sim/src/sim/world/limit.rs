@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kvd::lineage::Incarnation;
+use kvd_core::peers::lineage::Incarnation;
 use raft_core::{EntryId, Envelope, LogIndex, Message, NodeId, Role, Term};
 
 use super::World;

@@ -8,11 +8,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kvd::admission::Action;
-use kvd::driver::{Input, Note, TICK_MS};
-use kvd::lineage::{Incarnation, Lacks, Refused};
-use kvd::wire::lineage::{LineageBody, LineageMessage, Statement};
-use kvd::wire::peer::{self, LINEAGE_PROTOCOL, PEER_VERSION, PeerMessage};
+use kvd_core::driver::{Input, Note, TICK_MS};
+use kvd_core::peers::admission::Action;
+use kvd_core::peers::lineage::{Incarnation, Lacks, Refused};
+use kvd_core::peers::wire::lineage::{LineageBody, LineageMessage, Statement};
+use kvd_core::peers::wire::peer::{self, LINEAGE_PROTOCOL, PEER_VERSION, PeerMessage};
 use raft_core::{LogIndex, NodeId};
 use rand::RngExt;
 

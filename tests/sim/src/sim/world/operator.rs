@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use kvd::kv::command::{Command, command_crc};
 use kvd::kv::envelope::SessionRef;
 use kvd::kv::history::HistoryChange;
-use kvd::wire::client::{MemberAddress, MemberRequest, Request};
 use kvd_api::control::NodeOrder;
+use kvd_api::protocol::{MemberAddress, MemberRequest, Request};
 
 use super::{Due, World};
 use crate::sim::fault::places;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kvd::wire::client::{Request, Response};
+use kvd_api::protocol::{Request, Response};
 
 use super::World;
 use crate::sim::{Place, Us};

@@ -1,8 +1,8 @@
 //! The event files of the machines. They hold what the daemon records, and nothing that only the
 //! simulator knows.
 
-use kvd::driver::{Driver, Input};
-use kvd::events::{Witness, is_synced};
+use kvd_core::driver::{Driver, Input};
+use kvd_core::records::{Witness, is_synced};
 use kvd_timeline::{Event, Record};
 use raft_core::Role;
 

@@ -89,7 +89,7 @@ impl World {
     /// All records in the segments of a node, including truncated ones.
     fn records(&self, place: Place) -> Vec<Record> {
         let disk = &self.nodes[place].disk;
-        let dir = kvd::data_dir::log_dir(Path::new(DATA));
+        let dir = kvd_core::storage::data_dir::log_dir(Path::new(DATA));
         let names = disk.list(&dir).unwrap_or_default();
         let segments = names.iter().filter(|name| name.starts_with("segment-"));
         let mut found = Vec::new();
@@ -120,7 +120,7 @@ impl World {
             match process.reader.entries(next..last + 1, u64::MAX) {
                 Ok(stored) => {
                     next += stored.len() as u64;
-                    let read = kvd::recover::core_entries(stored);
+                    let read = kvd_core::storage::open::core_entries(stored);
                     entries.extend(read.expect("written by this program"));
                 }
                 Err(ReadError::Corrupt(_)) => {

@@ -1,11 +1,11 @@
 //! Corrupts the state of a replica in memory, and checks how its node reports and repairs the
 //! divergence.
 
-use kvd::driver::Input;
 use kvd::kv::command::{Command, HashAt};
 use kvd::kv::envelope::CommandEnvelope;
-use kvd::snapshots::{Divergence, SnapshotDirError};
-use kvd::wire::status::NodeStatus;
+use kvd_api::status::NodeStatus;
+use kvd_core::driver::Input;
+use kvd_core::storage::snapshots::{Divergence, SnapshotDirError};
 use raft_core::{EntryId, EntryKind};
 
 use super::World;

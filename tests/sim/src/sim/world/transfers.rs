@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kvd::driver::{Input, StagedSnapshot};
-use kvd::snapshots::{Incoming, SnapshotDirError};
+use kvd_core::driver::{Input, StagedSnapshot};
+use kvd_core::storage::snapshots::{Incoming, SnapshotDirError};
 use raft_core::{Envelope, SnapshotOutcome};
 use raft_log::fs::SimFs;
 
@@ -278,7 +278,7 @@ type Received = (kvd::kv::snapshot::SnapshotHeader, kvd::kv::store::Store);
 /// Writes the next piece to the file; returns the complete snapshot after the last one.
 fn receive(
     transfer: &mut Transfer,
-    snapshots: &kvd::snapshots::SnapshotDir<SimFs>,
+    snapshots: &kvd_core::storage::snapshots::SnapshotDir<SimFs>,
 ) -> Result<Option<Received>, SnapshotDirError> {
     let mut incoming = match transfer.incoming.take() {
         Some(incoming) => incoming,

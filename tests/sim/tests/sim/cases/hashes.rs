@@ -1,7 +1,7 @@
 //! Simulates replicas whose state has diverged: the cluster must detect it, and the diverged
 //! replica must be rebuilt.
 
-use kvd::wire::client::{Consistency, Refusal, Response};
+use kvd_api::protocol::{Consistency, Refusal, Response};
 use kvd_sim::sim::{Fault, Place, Scenario, World};
 
 use crate::cases::shared::{

@@ -1,7 +1,7 @@
 //! Simulates linearizable and local reads: at followers, at a deposed leader, and with wrong
 //! clocks.
 
-use kvd::wire::client::{Consistency, Response};
+use kvd_api::protocol::{Consistency, Response};
 use kvd_sim::sim::{Fault, Place, Scenario, Us, World};
 use rand::RngExt;
 

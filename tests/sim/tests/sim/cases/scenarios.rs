@@ -12,7 +12,7 @@ mod stops;
 
 use bytes::Bytes;
 use kvd::kv::command::{CommandResult, RangeQuery};
-use kvd::wire::client::{Request, Response};
+use kvd_api::protocol::{Request, Response};
 use kvd_sim::sim::{Fault, Place, Scenario, World};
 use raft_core::{NodeId, Role};
 

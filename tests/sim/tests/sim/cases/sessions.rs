@@ -8,7 +8,7 @@ use bytes::Bytes;
 use kvd::kv::command::{
     Command, CommandResult, Compare, KeyRange, Op, OpResult, RangeQuery, Test, Txn,
 };
-use kvd::wire::client::{Outcome, Refusal, Response};
+use kvd_api::protocol::{Outcome, Refusal, Response};
 use kvd_sim::sim::{Asked, Call, CallOutcome, Fault, Place, Scenario, World, swarm};
 use rand::RngExt;
 
@@ -247,9 +247,9 @@ fn retry_in_an_expired_session_is_told_so_and_does_not_run() {
 }
 
 /// The same increment, in the session with this id.
-fn in_session(id: u64, sequence: u64) -> kvd::wire::client::Request {
+fn in_session(id: u64, sequence: u64) -> kvd_api::protocol::Request {
     let mut request = write(NAME, sequence, &increment("n"));
-    if let kvd::wire::client::Request::Write { session, .. } = &mut request {
+    if let kvd_api::protocol::Request::Write { session, .. } = &mut request {
         *session = kvd::kv::envelope::SessionRef::Id(id);
     }
     request

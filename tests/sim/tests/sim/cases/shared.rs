@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use kvd::kv::command::{Command, KeyRange, Op, RangeQuery, Txn, command_crc};
 use kvd::kv::envelope::SessionRef;
-use kvd::wire::client::{Consistency, Request, Response};
+use kvd_api::protocol::{Consistency, Request, Response};
 use kvd_sim::sim::{ELECTION_TIMEOUT_US, Figures, Place, Scenario, Timeline, Us, World, finish};
 use kvd_sim::watch::Violation;
 use rand::rngs::StdRng;

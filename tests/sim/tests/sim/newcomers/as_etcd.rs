@@ -1,9 +1,9 @@
 //! The same world under etcd's flags. Nobody changes a flag after the first start: founders keep
 //! `new`, and later members `existing`. The founders begin with restored directories.
 
-use kvd::driver::{ClientId, Input};
 use kvd_api::auth::{Principal, Role};
 use kvd_api::protocol::{MemberAddress, MemberRequest, Request, RequestFrame};
+use kvd_core::driver::{ClientId, Input};
 use kvd_core::peers::newcomer::Newcomer;
 use kvd_core::peers::wire::sentences::FROM_TOKEN;
 use rand::RngExt as _;

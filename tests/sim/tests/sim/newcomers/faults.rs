@@ -1,6 +1,6 @@
 //! Faults, within the limits that the design notes 012 and 030 state.
 
-use kvd::identity::Owner;
+use kvd_core::storage::identity::Owner;
 use raft_log::fs::SimFs;
 use rand::RngExt;
 

@@ -2,17 +2,17 @@
 
 use std::path::Path;
 
-use kvd::admission::{Action, Admission, AdmissionOptions};
-use kvd::driver::{Driver, DriverOptions, Input, Note, Output};
-use kvd::identity::{self, NewIdentity, NodeIdentity, Owner};
-use kvd::log_worker::LogWorker;
-use kvd::recover::{RecoverOptions, core_entries, recover};
-use kvd::wire::peer::PeerMessage;
 use kvd_api::protocol::{MemberAddress, Response};
+use kvd_core::driver::{Driver, DriverOptions, Input, Note, Output};
+use kvd_core::peers::admission::{Action, Admission, AdmissionOptions};
 use kvd_core::peers::lineage::Line;
+use kvd_core::peers::wire::peer::PeerMessage;
 use kvd_core::peers::wire::postscript::{Postscript, Token};
 use kvd_core::peers::wire::standing::Standing;
 use kvd_core::storage::content::Content;
+use kvd_core::storage::identity::{self, NewIdentity, NodeIdentity, Owner};
+use kvd_core::storage::log_worker::LogWorker;
+use kvd_core::storage::open::{RecoverOptions, core_entries, recover};
 use raft_core::{Config, Configuration, NodeId};
 use raft_log::fs::SimFs;
 use raft_log::{Binding, Options, Reader, Wal};

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use kvd::driver::{ClientId, Input, Note, TICK_MS};
 use kvd::kv::command::{Command, Op, RangeQuery, command_crc};
 use kvd::kv::envelope::SessionRef;
-use kvd::wire::peer::{PEER_VERSION, PeerMessage};
 use kvd_api::auth::{Principal, Role};
 use kvd_api::protocol::{MemberAddress, Request, RequestFrame};
+use kvd_core::driver::{ClientId, Input, Note, TICK_MS};
 use kvd_core::peers::newcomer::{DRAFT_PATIENCE, Newcomer, Round, Settings, Step};
+use kvd_core::peers::wire::peer::{PEER_VERSION, PeerMessage};
 use kvd_core::storage::content::Content;
 use raft_core::{NodeId, Term};
 use raft_log::fs::SimFs;

@@ -4,7 +4,7 @@ use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::{Duration, SystemTime};
 
-use kvd::durable_file;
+use kvd_client::durable_file;
 use kvd_tests::{Cluster, EtcdAccess, PATIENCE, eventually, wait_for};
 use raft_net::pki::{Authority, Validity, read_certificate};
 

@@ -4,7 +4,7 @@ use std::fs;
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, SystemTime};
 
-use kvd::durable_file;
+use kvd_client::durable_file;
 use kvd_tests::{Cluster, HttpAnswer, Https, PATIENCE, Presented, eventually, wait_for};
 use raft_net::pki::{Authority, Validity, read_certificate};
 

@@ -3,8 +3,8 @@
 use std::fs;
 
 use kvd::client::Client;
-use kvd::durable_file;
 use kvd_api::control::TrustChange;
+use kvd_client::durable_file;
 use kvd_tests::{Cluster, EtcdAccess, PATIENCE, client_options, eventually, open_runtime};
 use raft_net::pki::{Authority, Validity, read_certificate};
 use serde_json::json;

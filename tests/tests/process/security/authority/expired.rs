@@ -60,7 +60,8 @@ fn nodes_of_an_expired_authority_serve_beside_one_in_force() {
     let next = Authority::create(cluster.id, "next", 99).unwrap();
     let issued = next.issue_client("new", 9).unwrap();
     for (file, text) in [("new.pem", issued.cert_pem), ("new.key", issued.key_pem)] {
-        kvd::durable_file::replace(&cluster.home().join(file), text.as_bytes(), 0o600).unwrap();
+        kvd_client::durable_file::replace(&cluster.home().join(file), text.as_bytes(), 0o600)
+            .unwrap();
     }
     expire(&mut cluster, next.ca_pem());
     assert_eq!(codes(&cluster, "new", "old.pem"), [0; 2]);

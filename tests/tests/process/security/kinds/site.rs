@@ -108,7 +108,7 @@ impl Site {
     }
 
     pub(super) fn write(&self, file: &str, content: impl AsRef<[u8]>) {
-        kvd::durable_file::replace(&self.cluster.file(file), content.as_ref(), 0o600)
+        kvd_client::durable_file::replace(&self.cluster.file(file), content.as_ref(), 0o600)
             .expect("the test owns it");
     }
 

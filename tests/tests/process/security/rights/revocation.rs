@@ -86,7 +86,8 @@ async fn deny_in_table(cluster: &Cluster, node: usize, entries: [String; 2]) {
 
 fn write_deny_file(cluster: &Cluster, node: usize, text: &str) {
     let file = cluster.nodes[node].dir.join("tls/deny");
-    kvd::durable_file::replace(&file, text.as_bytes(), 0o644).expect("the test owns the file");
+    kvd_client::durable_file::replace(&file, text.as_bytes(), 0o644)
+        .expect("the test owns the file");
 }
 
 fn deny_file(cluster: &Cluster, node: usize) -> String {

@@ -10,7 +10,7 @@ use kvd::kv::command::{Command, KeyRange, Op, RangeQuery, Txn, command_crc};
 use kvd::kv::envelope::SessionRef;
 use kvd::kv::history::{Position, WatchQuery};
 use kvd::kv::lease::LeaseChange;
-use kvd::wire::client::{Consistency, Request, RequestFrame};
+use kvd_api::protocol::{Consistency, Request, RequestFrame};
 use kvd_tests::{Cluster, Presented, tls_client};
 use quinn::crypto::rustls::QuicClientConfig;
 

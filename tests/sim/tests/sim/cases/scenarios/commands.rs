@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use kvd::kv::command::RangeQuery;
-use kvd::wire::client::{Consistency, Outcome, Request, Response};
+use kvd_api::protocol::{Consistency, Outcome, Request, Response};
 use kvd_sim::sim::{Place, World};
 use raft_core::EntryKind;
 

@@ -2,8 +2,8 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use kvd::durable_file;
 use kvd::node::Proof;
+use kvd_client::durable_file;
 use kvd_tests::{Cluster, ClusterBuilder, EtcdAccess, Ran, http_request};
 use raft_net::pki::{Authority, CertificateFacts, Validity, read_certificate};
 use tokio::runtime::Runtime;

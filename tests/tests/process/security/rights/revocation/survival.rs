@@ -33,7 +33,7 @@ fn run_as(cluster: &Cluster, node: usize, name: &str, line: &str) -> Ran {
         .expect("a certificate");
     for (file, text) in [("own.pem", issued.cert_pem), ("own.key", issued.key_pem)] {
         let written =
-            kvd::durable_file::replace(&cluster.home().join(file), text.as_bytes(), 0o600);
+            kvd_client::durable_file::replace(&cluster.home().join(file), text.as_bytes(), 0o600);
         written.expect("the test owns the file");
     }
     let (address, ca) = (
