@@ -93,7 +93,6 @@
 #[cfg(feature = "server")]
 #[doc(hidden)]
 pub mod cli;
-mod compat;
 #[cfg(feature = "node")]
 pub mod config;
 #[cfg(feature = "node")]
@@ -109,7 +108,6 @@ mod open;
 #[cfg(feature = "server")]
 mod start;
 
-pub use compat::*;
 #[doc(inline)]
 pub use kvd_client::{backup, bootstrap, contexts};
 #[cfg(feature = "node")]
@@ -118,14 +116,12 @@ pub use node::Node;
 
 /// The secret file with which one node joins a cluster.
 pub mod bundle {
-    pub use crate::compat::inside::bundle::*;
     #[doc(inline)]
     pub use kvd_client::bundle::*;
 }
 
 /// The client of a cluster. It finds the leader, and repeats a write so that it happens once.
 pub mod client {
-    pub use crate::compat::inside::client::*;
     #[doc(inline)]
     pub use kvd_api::protocol::{Consistency, MemberRequest};
     #[doc(inline)]
@@ -138,8 +134,6 @@ pub mod client {
 /// with an empty log has forgotten its votes.
 #[cfg(feature = "node")]
 pub mod join {
-    #[cfg(feature = "server")]
-    pub use crate::compat::inside::join::*;
     pub use crate::offline::join::*;
 }
 
@@ -150,8 +144,6 @@ pub mod join {
 /// only member, and excludes all others for good. Certificates and addresses stay valid.
 #[cfg(feature = "node")]
 pub mod lost_quorum {
-    #[cfg(feature = "server")]
-    pub use crate::compat::inside::lost_quorum::*;
     pub use crate::offline::lost_quorum::*;
 }
 
@@ -161,8 +153,6 @@ pub mod lost_quorum {
 /// it. [`FirstState`](restore::FirstState) has an example.
 #[cfg(feature = "node")]
 pub mod restore {
-    #[cfg(feature = "server")]
-    pub use crate::compat::inside::restore::*;
     pub use crate::offline::restore::*;
 }
 

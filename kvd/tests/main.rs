@@ -7,4 +7,3 @@ mod config_messages;
 mod join_directory;
 mod join_identity;
 mod library;
-mod released;

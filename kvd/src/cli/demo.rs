@@ -41,15 +41,15 @@ use self::shell::Shell;
 use self::terminal::Terminal;
 use self::text::{Text, Tone};
 
-pub use self::conditions::DemoConditions;
-pub use self::output::print_above;
+pub(crate) use self::conditions::DemoConditions;
+pub(crate) use self::output::print_above;
 
 /// Runs `kvd demo`.
 ///
 /// # Errors
 /// The cluster could not be started, a line of a script failed, or the drawing could not be
 /// written.
-pub fn run_under(args: &DemoArgs, conditions: &DemoConditions) -> Result<(), Failure> {
+pub(crate) fn run_under(args: &DemoArgs, conditions: &DemoConditions) -> Result<(), Failure> {
     let script = open_script(args.script.as_deref())?;
     let signals = Signals::catch()?;
     let home = Home::new(args.data_dir.as_deref())?;
@@ -91,7 +91,7 @@ fn draw(shell: &Shell, file: &Path) -> Result<(), Failure> {
 ///
 /// # Errors
 /// The node could not be started.
-pub fn run_dev(args: &DevArgs) -> Result<(), Failure> {
+pub(crate) fn run_dev(args: &DevArgs) -> Result<(), Failure> {
     run_one(args, false)
 }
 

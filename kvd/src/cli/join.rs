@@ -23,7 +23,7 @@ const TOKEN_BYTES_MAX: u64 = 2 << 20;
 ///
 /// # Errors
 /// The failure has the exit code and the text of the last log line.
-pub fn run(args: &JoinArgs) -> Result<(), Failure> {
+pub(crate) fn run(args: &JoinArgs) -> Result<(), Failure> {
     // The error for a missing file would print the secret.
     if args.bundle.to_string_lossy().starts_with(TOKEN_PREFIX) && !args.bundle.exists() {
         return Err(Failure::new(
@@ -65,7 +65,7 @@ fn access() -> Result<Access, Failure> {
 ///
 /// # Errors
 /// As for [`run`].
-pub fn run_with_token(args: &JoinArgs) -> Result<(), Failure> {
+pub(crate) fn run_with_token(args: &JoinArgs) -> Result<(), Failure> {
     let token = match args.bundle == Path::new("-") {
         true => read_token()
             .map_err(|error| Failure::new(ExitCode::Usage, format!("standard input: {error}")))?,

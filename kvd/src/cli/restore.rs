@@ -21,7 +21,7 @@ use crate::offline::restore::{FirstState, Longest, backup};
 ///
 /// # Errors
 /// The failure has the exit code and the text of the last log line. Nothing was made then.
-pub fn run(args: &RestoreArgs) -> Result<String, Failure> {
+pub(crate) fn run(args: &RestoreArgs) -> Result<String, Failure> {
     run_with(args, Extras::default(), false)
 }
 

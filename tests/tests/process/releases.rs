@@ -1,8 +1,7 @@
-//! Tests that the data, paths and command lines of each release keep working.
+//! Tests that the data of each release keeps working.
 
 mod data;
 mod logs;
 mod machines;
-mod paths;
 mod spellings;
 mod version;

@@ -10,7 +10,7 @@ use super::line::parse_share;
 /// Options of `kvd demo` for a bad network, slow disks, and a drawing at the end.
 #[derive(Clone, Debug, Default, clap::Args)]
 #[non_exhaustive]
-pub struct DemoConditions {
+pub(crate) struct DemoConditions {
     /// Delay everything that nodes send to each other: 2ms.
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     pub latency: Option<Duration>,

@@ -102,7 +102,7 @@ pub(super) fn stop_printing_above() {
 
 /// Prints a line above the one that is being typed in the shell of this process. Returns `false` if
 /// there is no line editor.
-pub fn print_above(line: &str) -> bool {
+pub(crate) fn print_above(line: &str) -> bool {
     let mut above = ABOVE.lock();
     let Some(printer) = above.as_mut() else {
         return false;
