@@ -6,7 +6,7 @@ use std::path::Path;
 use kvd::exit::{ExitCode, Failure};
 use kvd_api::protocol::MemberAddress;
 use kvd_core::peers::lineage::{Lacks, Refused};
-use kvd_core::storage::identity::{self, NewIdentity, NodeIdentity, Seen};
+use kvd_core::storage::identity::{self, NewIdentity, NodeIdentity};
 use raft_log::Fs as _;
 use raft_log::fs::SimFs;
 use raft_net::ClusterId;
@@ -127,30 +127,6 @@ fn lineage_is_the_one_before_or_the_new_one_whatever_call_loses_power() {
 }
 
 #[test]
-fn a_peer_that_was_admitted_is_remembered_after_a_power_cut() {
-    for call in 0..64 {
-        let fs = joined(call);
-        let mut identity = open(&fs);
-        assert_eq!(identity.record_seen(PEER, 1, 100).unwrap(), Seen::Admitted);
-        fs.power_cut_at_call(fs.calls() + call + 1);
-        let admitted = identity.record_seen(PEER, 2, 200);
-        fs.restart();
-        fs.power_cut(&mut StdRng::seed_from_u64(call));
-        let mut after = open(&fs);
-        if matches!(admitted, Ok(Seen::Admitted)) {
-            let stale = Seen::Stale {
-                counter: 2,
-                boot_id: 200,
-            };
-            assert_eq!(after.record_seen(PEER, 1, 100).unwrap(), stale);
-        }
-        // The second start is not older than any recorded one, whether it was recorded itself or
-        // not.
-        assert_eq!(after.record_seen(PEER, 2, 200).unwrap(), Seen::Admitted);
-    }
-}
-
-#[test]
 fn a_directory_in_use_is_not_opened_a_second_time_and_nothing_in_it_changes() {
     let fs = joined(1);
     let mut identity = open(&fs);
@@ -161,36 +137,6 @@ fn a_directory_in_use_is_not_opened_a_second_time_and_nothing_in_it_changes() {
     assert_eq!(fs.bytes(&data().join("identity")), before);
     drop(identity);
     open(&fs);
-}
-
-/// A peer of an older release reports only its current start. Peers of this release must prove
-/// more, see `kvd_core::peers::admission`.
-#[test]
-fn peer_of_an_older_release_with_a_lower_count_or_another_id_is_stale() {
-    let fs = joined(1);
-    let mut identity = open(&fs);
-    assert_eq!(identity.record_seen(PEER, 5, 50).unwrap(), Seen::Admitted);
-    assert_eq!(identity.record_seen(PEER, 5, 50).unwrap(), Seen::Admitted);
-    let stale = Seen::Stale {
-        counter: 5,
-        boot_id: 50,
-    };
-    assert_eq!(identity.record_seen(PEER, 4, 40).unwrap(), stale);
-    assert_eq!(identity.record_seen(PEER, 5, 51).unwrap(), stale);
-    assert_eq!(identity.record_seen(PEER, 6, 60).unwrap(), Seen::Admitted);
-    assert_eq!(identity.record_seen(99, 1, 1).unwrap(), Seen::Unknown);
-    assert_eq!(identity.record_seen(NODE, 1, 1).unwrap(), Seen::Unknown);
-}
-
-#[test]
-fn a_reconnect_of_a_known_incarnation_costs_no_sync() {
-    let fs = joined(1);
-    let mut identity = open(&fs);
-    identity.record_seen(PEER, 5, 50).unwrap();
-    let syncs = fs.syncs();
-    identity.record_seen(PEER, 5, 50).unwrap();
-    identity.record_seen(PEER, 4, 40).unwrap();
-    assert_eq!(fs.syncs(), syncs);
 }
 
 /// Case 21: one damaged copy is reported and mended, two are refused; nothing is guessed.
@@ -220,12 +166,13 @@ fn one_damaged_copy_is_mended_and_two_are_refused_as_damage() {
 
 /// Case 51: after a failed sync nothing more is acknowledged.
 #[test]
-fn after_a_failed_sync_no_peer_is_admitted_any_more() {
+fn after_a_failed_sync_no_start_is_recorded_any_more() {
     let fs = joined(1);
     let mut identity = open(&fs);
     fs.fail_sync(fs.syncs() + 1, 5);
-    assert!(identity.record_seen(PEER, 1, 1).is_err());
-    assert!(identity.record_seen(PEER, 1, 1).is_err());
+    let lineage = identity.lineage().clone();
+    assert!(identity.record_lineage(lineage.clone()).is_err());
+    assert!(identity.record_lineage(lineage).is_err());
     assert!(identity.begin_incarnation(&fs).is_err());
 }
 
@@ -241,7 +188,7 @@ fn member_that_was_removed_stays_so_whatever_older_table_is_told() {
         .unwrap();
     let older = vec![member(NODE), member(PEER)];
     identity.record_members(older, BTreeSet::new()).unwrap();
-    assert_eq!(identity.record_seen(PEER, 1, 1).unwrap(), Seen::Removed);
+    assert_eq!(identity.removed_members(), BTreeSet::from([PEER]));
 }
 
 #[test]
@@ -270,21 +217,20 @@ fn members_that_came_and_went_are_remembered_whatever_call_loses_power() {
     for call in 0..64 {
         let fs = joined(call);
         let mut identity = open(&fs);
-        assert_eq!(identity.record_seen(9, 1, 100).unwrap(), Seen::Unknown);
         fs.power_cut_at_call(fs.calls() + call + 1);
         let now = vec![member(NODE), member(9)];
         let recorded = identity.record_members(now.clone(), BTreeSet::from([PEER]));
         drop(identity);
         fs.restart();
         fs.power_cut(&mut StdRng::seed_from_u64(call));
-        let mut identity = open(&fs);
+        let identity = open(&fs);
         assert_eq!(identity.members(), new_identity().members);
-        let seen = [PEER, 9].map(|id| identity.record_seen(id, 1, 100).unwrap());
         if identity.known_members() == now {
-            assert_eq!(seen, [Seen::Removed, Seen::Admitted]);
+            assert_eq!(identity.removed_members(), BTreeSet::from([PEER]));
         } else {
             assert!(recorded.is_err(), "acknowledged and lost at call {call}");
-            assert_eq!(seen, [Seen::Admitted, Seen::Unknown]);
+            assert_eq!(identity.known_members(), new_identity().members);
+            assert!(identity.removed_members().is_empty());
         }
         if recorded.is_ok() {
             return;

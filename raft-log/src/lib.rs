@@ -144,17 +144,6 @@ pub use segment::Preparer;
 pub use terms::Terms;
 pub use wal::{Depth, EntryRef, FaultyEntry, Inspection, Opened, SegmentInfo, Tail, Wal, inspect};
 
-/// Former name of [`mirrored`].
-pub mod twin {
-    /// Former name of [`MirroredFile`](crate::MirroredFile).
-    pub use crate::mirrored::MirroredFile as TwinFile;
-    pub use crate::mirrored::Report;
-}
-/// Former name of [`MirroredFileError`].
-pub use error::MirroredFileError as TwinError;
-/// Former name of [`MirroredFile`].
-pub use mirrored::MirroredFile as TwinFile;
-
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Readme;

@@ -1,7 +1,7 @@
 //! The types that the nodes and clients of kvd exchange, and their encoding.
 //!
 //! - [`command`]: writes, reads and their results. [`transaction`], [`lease`] and [`history`] hold
-//!   those that release `ed58980` does not know.
+//!   those of transactions, leases and past revisions.
 //! - [`envelope`]: a command in the log, with its principal and session.
 //! - [`protocol`]: requests and responses of clients. [`status`]: the status of a node.
 //!   [`control`]: what an administrator tells one node.
@@ -52,10 +52,6 @@ pub mod quota;
 pub mod rights;
 #[doc(hidden)]
 pub mod settings;
-#[doc(hidden)]
-pub mod share {
-    pub use crate::quota::{Claim as Portion, Quotas as Shares};
-}
 pub mod span;
 pub mod status;
 pub mod table;

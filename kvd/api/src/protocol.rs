@@ -46,35 +46,16 @@ pub const CLIENT_PROTOCOL: u16 = Feature::ALL.client;
 /// The first protocol with [`Request::Concerns`] and [`Request::Scan`].
 pub const SCAN_PROTOCOL: u16 = Feature::VIEWS.client;
 
-/// The first protocol with [`Request::Certificate`] and [`Request::RenewCertificate`].
-pub const CERTIFICATE_PROTOCOL: u16 = Feature::RENEWAL.client;
-
 /// The first protocol with [`Request::Backup`].
 pub const BACKUP_PROTOCOL: u16 = Feature::VIEWS.client;
-/// The first protocol with [`Request::Events`].
-pub const EVENTS_PROTOCOL: u16 = Feature::EVENTS.client;
 /// The first protocol with [`Request::FindMembers`].
 pub const FIND_PROTOCOL: u16 = Feature::LINEAGE.client;
 /// The first protocol with [`Request::ReadAt`], [`Request::Watch`], and leases.
 pub const HISTORY_PROTOCOL: u16 = Feature::HISTORY.client;
-/// The first protocol with [`Request::Deny`].
-pub const DENY_PROTOCOL: u16 = Feature::DENY.client;
-/// The first protocol with [`Request::Control`], [`Request::Trust`] and [`Request::DenyList`].
-pub const CONTROL_PROTOCOL: u16 = Feature::CONTROL.client;
-/// The first protocol with [`Request::HistoryLimits`].
-pub const HISTORY_LIMITS_PROTOCOL: u16 = Feature::ETCD.client;
-/// The first protocol with [`Request::HasSeen`] and [`Request::HasMet`].
-pub const SEEN_PROTOCOL: u16 = Feature::RIGHTS.client;
 /// The first protocol with [`Request::Line`].
 pub const LINE_PROTOCOL: u16 = Feature::CALLS.client;
 /// The first protocol with [`Request::Vitals`] and [`Request::Survey`].
 pub const SURVEY_PROTOCOL: u16 = Feature::SURVEY.client;
-/// The first protocol with [`Request::PrepareRenewal`].
-pub const NEW_KEY_PROTOCOL: u16 = Feature::RIGHTS.client;
-/// The first protocol with [`Request::RelayMemberChange`].
-pub const RELAY_PROTOCOL: u16 = Feature::RELAY.client;
-/// The first protocol with [`Request::Rights`] and the requests after it.
-pub const RIGHTS_PROTOCOL: u16 = Feature::RIGHTS.client;
 
 /// A request with its id.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

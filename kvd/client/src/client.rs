@@ -471,15 +471,6 @@ impl Client {
         Ok((members, leader))
     }
 
-    /// Old name of [`Client::member_list`].
-    ///
-    /// # Errors
-    /// See [`ClientError`].
-    #[deprecated(note = "use `member_list`")]
-    pub async fn member_table(&self) -> Result<MemberList, ClientError> {
-        self.member_list().await
-    }
-
     /// Returns the members that the connected node knows, with their states, and the quorum.
     ///
     /// # Errors
@@ -572,12 +563,6 @@ impl Client {
             return Err(unexpected());
         };
         Ok(())
-    }
-
-    /// Old name of [`Client::cluster_status`].
-    #[deprecated(note = "use `cluster_status`")]
-    pub async fn survey(&self) -> ClusterStatus {
-        self.cluster_status().await
     }
 
     /// Asks every member directly for its status.

@@ -139,14 +139,6 @@ impl Budget {
         (self.0 / 16 / (32 << 10)) as usize
     }
 
-    #[deprecated = "see `Measurement::client_limit`"]
-    #[doc(hidden)]
-    pub fn client_bytes(self, data_bytes: u64, other_bytes: u64) -> u64 {
-        let left = self.short_bytes().saturating_sub(other_bytes);
-        left.min(self.0.saturating_sub(data_bytes) / 3)
-            .max(self.0 / 16)
-    }
-
     /// The memory in use from which clients get no more.
     pub fn short_bytes(self) -> u64 {
         short_bytes(self.0)

@@ -6,9 +6,6 @@ use std::time::Duration;
 use kvd_api::auth::{ANONYMOUS_ADMIN, Principal, Role};
 pub use kvd_api::history::Retention;
 
-/// The name of [`Flags`] in 0.1.3.
-pub type Profile = Flags;
-
 /// The values of etcd's flags. Behaviour that no flag changes is in [`kvd_api::profile::Profile`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Flags {

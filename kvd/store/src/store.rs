@@ -15,7 +15,6 @@ use kvd_api::envelope::{CommandEnvelope, SessionRef};
 use kvd_api::feature::Feature;
 use kvd_api::limits::{self, LimitError, StoreLimits};
 use kvd_api::members::MemberRefusal;
-use kvd_api::protocol::Refusal;
 use serde::{Deserialize, Serialize};
 
 #[doc(hidden)]
@@ -689,24 +688,6 @@ impl Store {
         self.programs.iter()
     }
 
-    /// The same as [`Store::check_machine_command`], with the refusal that a client gets.
-    ///
-    /// # Errors
-    /// See [`Store::check_machine_command`].
-    #[deprecated = "use check_machine_command"]
-    pub fn check_custom(&self, command: &Custom) -> Result<(), Refusal> {
-        self.check_machine_command(command).map_err(Refusal::from)
-    }
-
-    /// The same as [`Store::query_machine`], with the refusal that a client gets.
-    ///
-    /// # Errors
-    /// See [`Store::query_machine`].
-    #[deprecated = "use query_machine"]
-    pub fn ask(&self, asked: &Custom) -> Result<Bytes, Refusal> {
-        self.query_machine(asked).map_err(Refusal::from)
-    }
-
     /// The state machines that have a state.
     pub fn machine_names(&self) -> impl Iterator<Item = &str> {
         self.machines.iter().map(|(name, _)| name.as_str())
@@ -839,12 +820,6 @@ impl Store {
 
     pub(crate) fn is_guarded(&self) -> bool {
         self.rights.table().guard.is_some()
-    }
-
-    /// The released name for: the state has parts of command version 6 or later.
-    #[doc(hidden)]
-    pub fn has_newest_parts(&self) -> bool {
-        self.feature().command >= Feature::RIGHTS.command
     }
 
     /// The table of members. It is empty if the members have never changed.

@@ -185,8 +185,6 @@ pub enum Note {
     HasReserve,
     /// How the node behaves. It is given once, at the start.
     Profile(&'static kvd_api::profile::Profile),
-    /// The same as [`Note::Profile`] with the profile of `kvd etcd`.
-    StartedAsEtcd,
     /// All founders have just agreed, and this one campaigns without waiting for a timeout.
     FirstFounder,
     /// The caller has threads for [`Output::Apply`] and [`Output::Discard`]. Without this note the

@@ -22,7 +22,7 @@ use raft_log::{Binding, Fs, IoFault, MirroredFile, MirroredFileError, OpenError,
 use raft_net::{Access, ClusterId};
 
 use self::record::{KnownMembers, Record, decode, encode};
-use crate::peers::lineage::{Incarnation, Lineage, objection};
+use crate::peers::lineage::Lineage;
 use crate::peers::newcomer::Draft;
 use crate::peers::wire::postscript::Token;
 use crate::storage::data_dir::{IDENTITY, LOCK};
@@ -39,10 +39,6 @@ const MAGIC: [u8; 8] = *b"kvdident";
 /// Epoch of a cluster that never lost its majority.
 pub const FIRST_EPOCH: u32 = 1;
 
-/// The old name of [`MemberAddress`].
-#[deprecated(note = "use `kvd::wire::client::MemberAddress`")]
-pub type InitialMember = MemberAddress;
-
 /// The identity of a new node, as `kvd join` makes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewIdentity {
@@ -56,24 +52,6 @@ pub struct NewIdentity {
     pub name: String,
     /// All members at the first start. This node is one of them if it founded the cluster.
     pub members: Vec<MemberAddress>,
-}
-
-/// What this node knows about the incarnation that a peer presents.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Seen {
-    /// No newer incarnation of this peer is known. This is recorded durably.
-    Admitted,
-    /// Older than a known incarnation, or another one with the same boot counter.
-    Stale {
-        /// The highest known boot counter of this member.
-        counter: u64,
-        /// The boot id of that start.
-        boot_id: u64,
-    },
-    /// Not a member of the cluster.
-    Unknown,
-    /// A former member. Its id never returns.
-    Removed,
 }
 
 /// Why an identity cannot be used.
@@ -173,10 +151,6 @@ pub struct NodeIdentity<F: Fs> {
     /// rewrites both copies, and could undo what this process has recorded of a peer.
     _lock: F::Lock,
 }
-
-/// The old name of [`NodeIdentity`].
-#[deprecated(note = "use `NodeIdentity`")]
-pub type Identity<F> = NodeIdentity<F>;
 
 /// Whether `kvd join` was completed for a data directory.
 ///
@@ -428,44 +402,6 @@ impl<F: Fs> NodeIdentity<F> {
         next.lineage.starts.begin(fs.random_u64());
         self.write(next)?;
         Ok((self.boot_counter(), self.boot_id()))
-    }
-
-    /// Compares the incarnation of a peer of an older release with the known ones, and records it
-    /// if it is newer. `Admitted` is returned only when the record is durable. In a running node
-    /// [`Admission`](crate::peers::admission::Admission) does this, and more for peers that can prove
-    /// their starts.
-    ///
-    /// # Errors
-    /// The write failed; then the peer must not be admitted.
-    pub fn record_seen(
-        &mut self,
-        node: u64,
-        counter: u64,
-        boot_id: u64,
-    ) -> Result<Seen, IdentityError> {
-        if self.removed_members().contains(&node) {
-            return Ok(Seen::Removed);
-        }
-        if node == self.node() || !self.known_members().iter().any(|m| m.id == node) {
-            return Ok(Seen::Unknown);
-        }
-        let present = Incarnation {
-            counter,
-            id: boot_id,
-        };
-        let met = self.record.lineage.known.met.get(&node);
-        if let Some(seen) = met.and_then(|met| objection(met, present)) {
-            return Ok(Seen::Stale {
-                counter: seen.counter,
-                boot_id: seen.id,
-            });
-        }
-        let mut next = self.record.clone();
-        next.lineage.known.met.insert(node, [present].into());
-        if next != self.record {
-            self.write(next)?;
-        }
-        Ok(Seen::Admitted)
     }
 
     /// Stores what is known of the starts of all members, durable on return.

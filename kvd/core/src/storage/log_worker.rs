@@ -62,10 +62,6 @@ pub struct LogReport {
     pub sync_us: Option<u32>,
 }
 
-/// Former name of the error of a log that has failed.
-#[deprecated = "use raft_log::WalError"]
-pub type LogFailure = WalError;
-
 /// Owns the log, and carries out jobs in order.
 #[derive(Debug)]
 pub struct LogWorker<F: Fs> {

@@ -45,13 +45,6 @@ pub use self::quarantine::Divergence;
 pub use self::receive::Incoming;
 pub use self::send::Outgoing;
 
-/// Former name of [`Divergence`].
-#[deprecated = "use Divergence"]
-pub type Suspect = Divergence;
-/// Former name of [`DamagedSnapshot`].
-#[deprecated = "use DamagedSnapshot"]
-pub type Rotten = DamagedSnapshot;
-
 /// A complete snapshot is called `snapshot-INDEX-TERM`, after its last entry.
 const PREFIX: &str = "snapshot-";
 /// File extension of unfinished snapshots.

@@ -1,7 +1,5 @@
 //! Stores settings and facts about the surroundings.
 
-use kvd_api::profile::Profile;
-
 use crate::driver::status::backup_schedule;
 use crate::driver::time::UnixTime;
 use crate::driver::{Driver, Note, memory};
@@ -52,7 +50,6 @@ impl Driver {
             Note::Outgrown => replica.memory.is_outgrown = true,
             Note::OtherWatchers(count) => self.watches.others = count,
             Note::Leaving => replica.is_leaving = true,
-            Note::StartedAsEtcd => self.handle_note(Note::Profile(&Profile::AS_ETCD)),
             Note::Profile(profile) => {
                 replica.versions.least = profile.least_peer_protocol.into();
                 replica.versions.users_need_auth = !profile.holds_users;

@@ -34,6 +34,8 @@ struct Cluster {
     running: BTreeMap<u64, Running>,
     wires: BTreeMap<(u64, u64), VecDeque<LineageMessage>>,
     ids: u64,
+    /// The node whose stores do not finish.
+    stalled: Option<u64>,
 }
 
 impl Cluster {
@@ -44,6 +46,7 @@ impl Cluster {
             running: BTreeMap::new(),
             wires: BTreeMap::new(),
             ids: 100,
+            stalled: None,
         };
         (1..=count).for_each(|node| cluster.join(node));
         cluster
@@ -146,7 +149,9 @@ impl Cluster {
     /// Carries out the actions of a node, including stores.
     fn settle(&mut self, node: u64) {
         while let Some(running) = self.running.get_mut(&node) {
-            if let Some((number, lineage)) = running.admission.to_store() {
+            if self.stalled != Some(node)
+                && let Some((number, lineage)) = running.admission.to_store()
+            {
                 self.machines.get_mut(&node).unwrap().disk = lineage.clone();
                 running.admission.stored(number);
                 continue;
@@ -265,6 +270,23 @@ fn single_founder_is_founded_at_once_and_lets_in_a_node_that_is_added_later() {
     cluster.join(4);
     cluster.start_all(&[4]);
     assert!(cluster.are_linked(&[1, 4]));
+}
+
+#[test]
+fn new_start_of_a_peer_waits_for_the_disk_and_a_known_one_does_not() {
+    let mut cluster = Cluster::founded();
+    cluster.stalled = Some(1);
+    cluster.cut(1, 2);
+    cluster.link(1, 2);
+    assert!(cluster.are_linked(&[1, 2, 3]));
+
+    cluster.stop(2);
+    cluster.start_all(&[2]);
+    assert!(!cluster.running[&1].up.contains(&2));
+    cluster.stalled = None;
+    cluster.settle(1);
+    cluster.deliver_all();
+    assert!(cluster.are_linked(&[1, 2, 3]));
 }
 
 #[test]

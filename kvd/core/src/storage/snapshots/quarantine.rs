@@ -120,33 +120,6 @@ impl<F: Fs> SnapshotDir<F> {
         Ok(())
     }
 
-    /// Former name of [`SnapshotDir::quarantine`].
-    ///
-    /// # Errors
-    /// As for [`SnapshotDir::quarantine`].
-    #[deprecated = "use quarantine"]
-    pub fn distrust(&self, divergence: &Divergence) -> Result<(), SnapshotDirError> {
-        self.quarantine(divergence)
-    }
-
-    /// Former name of [`SnapshotDir::divergence`].
-    ///
-    /// # Errors
-    /// As for [`SnapshotDir::divergence`].
-    #[deprecated = "use divergence"]
-    pub fn suspect(&self) -> Result<Option<Divergence>, SnapshotDirError> {
-        self.divergence()
-    }
-
-    /// Former name of [`SnapshotDir::end_quarantine`].
-    ///
-    /// # Errors
-    /// As for [`SnapshotDir::end_quarantine`].
-    #[deprecated = "use end_quarantine"]
-    pub fn trust_from(&self, id: EntryId) -> Result<(), SnapshotDirError> {
-        self.end_quarantine(id)
-    }
-
     pub(super) fn check_not_quarantined(&self) -> Result<(), SnapshotDirError> {
         if self.state().is_quarantined {
             let dir = self.dir.clone();

@@ -6,6 +6,7 @@ use std::time::Duration;
 use kvd::kv::command::{Command, Op, RangeQuery, command_crc};
 use kvd::kv::envelope::SessionRef;
 use kvd_api::auth::{Principal, Role};
+use kvd_api::profile::Profile;
 use kvd_api::protocol::{MemberAddress, Request, RequestFrame};
 use kvd_core::driver::{ClientId, Input, Note, TICK_MS};
 use kvd_core::peers::newcomer::{DRAFT_PATIENCE, Newcomer, Round, Settings, Step};
@@ -334,7 +335,7 @@ impl World {
             node.sync();
         }
         if self.flags.is_some() && node.driver.ticks() == 0 {
-            node.driver.step(Note::StartedAsEtcd.into());
+            node.driver.step(Note::Profile(&Profile::AS_ETCD).into());
         }
         node.tick();
         for (to, message) in node.outbox.drain(..) {

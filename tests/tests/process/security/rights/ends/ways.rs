@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::sync::Arc;
 
 use kvd::node::Proof;
-use kvd_account::Door;
+use kvd_account::Listener;
 use kvd_api::command::RangeQuery;
 use kvd_api::protocol::{Consistency, Request, RequestFrame};
 use kvd_etcd_proto::client::Client;
@@ -41,11 +41,11 @@ pub(super) struct Line {
 }
 
 /// The ways through each door, and the door of the next row.
-fn row(door: Door) -> (&'static [Way], Option<Door>) {
+fn row(door: Listener) -> (&'static [Way], Option<Listener>) {
     match door {
-        Door::Quic => (&[Way::Quic], Some(Door::Http)),
-        Door::Http => (&[Way::Http(true), Way::Http(false)], Some(Door::Etcd)),
-        Door::Etcd => (
+        Listener::Quic => (&[Way::Quic], Some(Listener::Http)),
+        Listener::Http => (&[Way::Http(true), Way::Http(false)], Some(Listener::Etcd)),
+        Listener::Etcd => (
             &[
                 Way::Gateway(true),
                 Way::Gateway(false),
@@ -55,7 +55,7 @@ fn row(door: Door) -> (&'static [Way], Option<Door>) {
             None,
         ),
         // Tokens pass the lobby on the ways above. Nothing ends a caller on the socket.
-        Door::Lobby | Door::Socket => (&[], None),
+        Listener::Lobby | Listener::Socket => (&[], None),
     }
 }
 
@@ -81,7 +81,7 @@ fn every_listener_in_the_settings_has_its_ways() {
 
 impl Way {
     pub(super) fn all() -> impl Iterator<Item = Way> {
-        std::iter::successors(Some(Door::Quic), |door| row(*door).1)
+        std::iter::successors(Some(Listener::Quic), |door| row(*door).1)
             .flat_map(|door| row(door).0)
             .copied()
     }
