@@ -103,14 +103,21 @@ fn heading(line: &str) -> Option<(usize, &str)> {
     matches!(marks, "##" | "###").then_some((marks.len(), title))
 }
 
+/// As in a shell, a command goes on after a line that ends in `\` or `&&`.
 fn commands_in<'a>(lines: impl Iterator<Item = &'a str>) -> Vec<Typed> {
     let mut is_code = false;
     let mut typed = Vec::new();
-    for line in lines.map(str::trim) {
+    let mut lines = lines.map(str::trim);
+    while let Some(line) = lines.next() {
         if line.starts_with("```") {
             is_code = line == "```text";
         } else if let Some((at, line)) = line.split_once("$ ").filter(|_| is_code) {
-            let (at, line) = (at.to_owned(), line.to_owned());
+            let mut line = line.to_owned();
+            while line.ends_with('\\') || line.ends_with("&&") {
+                line.push('\n');
+                line.push_str(lines.next().expect("the command goes on"));
+            }
+            let at = at.to_owned();
             typed.push(Typed { at, line });
         }
     }
@@ -127,5 +134,13 @@ mod tests {
         let found = commands(text, "B");
         let (at, line) = ("n1".to_owned(), "two $ x".to_owned());
         assert_eq!(found, [Typed { at, line }]);
+    }
+
+    #[test]
+    fn command_goes_on_in_the_next_line() {
+        let text = "```text\nn1$ one \\\n  --flag &&\n  two\noutput\nn1$ three\n```\n";
+        let found = commands_in(text.lines());
+        let lines: Vec<_> = found.iter().map(|typed| &typed.line).collect();
+        assert_eq!(lines, ["one \\\n--flag &&\ntwo", "three"]);
     }
 }

@@ -4,11 +4,12 @@ use kvd::exit::ExitCode;
 
 use crate::sources;
 
+const REFUSALS: &str = include_str!("../../../docs/reference/refusals.md");
+
 #[test]
 fn page_explains_each_exit_code() {
-    let page = include_str!("../../../docs/guides/troubleshooting.md");
     for code in ExitCode::ALL {
-        assert!(page.contains(&format!("\n| {code} |")), "{code}");
+        assert!(REFUSALS.contains(&format!("\n| {code} |")), "{code}");
     }
 }
 
@@ -20,7 +21,7 @@ fn unit_restarts_after_a_fixed_pause() {
     assert_eq!(pauses.map(|key| unit.contains(key)), [true, false, false]);
 }
 
-/// Readers search these pages for the message that they have got, so the quotations must be exact.
+/// Readers search the page for the message that they have got, so the quotations must be exact.
 #[test]
 fn messages_of_a_start_are_quoted_as_the_program_writes_them() {
     let mut product = String::new();
@@ -30,20 +31,15 @@ fn messages_of_a_start_are_quoted_as_the_program_writes_them() {
     {
         product.extend(text.split("\\\n").map(str::trim_start));
     }
-    let pages = [
-        include_str!("../../../docs/guides/troubleshooting.md"),
-        include_str!("../../../docs/guides/etcd-way-back.md"),
-    ];
-    for page in pages {
-        let tables = page.split("\n\n");
-        let tables = tables.filter(|table| table.starts_with("| message |"));
-        let cells = tables
-            .flat_map(str::lines)
-            .filter_map(|row| row.split('|').nth(1));
-        let mut messages =
-            Vec::from_iter(cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)));
-        assert!(messages.len() > 20, "{messages:?}");
-        messages.retain(|message| !product.contains(message));
-        assert_eq!(messages, [""; 0], "in no source");
-    }
+    let tables = REFUSALS.split("\n\n");
+    let tables = tables.filter(|table| table.starts_with("| message |"));
+    let cells = tables
+        .flat_map(str::lines)
+        .filter_map(|row| row.split('|').nth(1));
+    let mut messages: Vec<_> = cells
+        .flat_map(|cell| cell.split('`').skip(1).step_by(2))
+        .collect();
+    assert!(messages.len() > 100, "{messages:?}");
+    messages.retain(|message| !product.contains(message));
+    assert_eq!(messages, [""; 0], "in no source");
 }
