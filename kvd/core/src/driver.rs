@@ -30,7 +30,6 @@ mod memory;
 mod outbox;
 mod output;
 mod reads;
-mod released;
 mod replay;
 mod replica;
 mod requests;
@@ -73,7 +72,6 @@ pub use self::memory::Usage;
 pub use self::output::Output;
 pub use self::reads::backups::BackupOrder;
 pub use self::reads::paced::answer_bytes;
-pub use self::released::{Effect, Event};
 pub use self::snapshots::StagedSnapshot;
 pub use self::status::Facts;
 pub use self::status::durations::Durations;
@@ -198,7 +196,8 @@ impl Driver {
             replica: replica::Replica::new(options, node, store, log),
         };
         if let Some(suspect) = diverged {
-            driver.resume_quarantine(suspect);
+            driver.quarantine.resume(suspect, &mut driver.replica);
+            driver.forget_state();
         }
         driver
     }
@@ -779,11 +778,6 @@ impl Driver {
             self.quarantine.begin(suspect, &mut self.replica);
             self.forget_state();
         }
-    }
-
-    fn resume_quarantine(&mut self, suspect: Divergence) {
-        self.quarantine.resume(suspect, &mut self.replica);
-        self.forget_state();
     }
 
     /// Nothing may be derived from the state of this node until it is rebuilt.

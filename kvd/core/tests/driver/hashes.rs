@@ -14,6 +14,7 @@ use raft_core::{
 };
 
 use crate::heavy::{delete, give_helper, help};
+use crate::make::restarted_with_mark;
 use crate::world::{ET, Packet, World, Write, peer_up, put};
 
 /// Entries between two checkpoints in these tests.
@@ -475,10 +476,6 @@ fn only_a_node_that_agreed_gives_its_state() {
 
 /// A node that died before it was rebuilt finds its mark at the start, and does not serve the state
 /// in its snapshot.
-#[expect(
-    deprecated,
-    reason = "the mark is given to a driver that exists already"
-)]
 #[test]
 fn node_that_starts_with_its_mark_is_out_of_service_and_asks_at_once() {
     let mut world = filled(3);
@@ -491,7 +488,13 @@ fn node_that_starts_with_its_mark_is_out_of_service_and_asks_at_once() {
         },
         own: 2,
     };
-    world.node_mut(3).driver.start_suspect(suspect);
+    world.isolate(3);
+    let node = world.node_mut(3);
+    node.driver = restarted_with_mark(3, 3, &mut node.disk, Some(suspect));
+    for other in [1, 2] {
+        world.link_up(3, other);
+    }
+    world.turn(3);
     assert_out_of_service(&mut world, 3);
     assert!(world.node(3).quarantines.is_empty(), "the mark is there");
     assert!(world.wire.iter().any(|it| is_ask(it) && it.from == 3));

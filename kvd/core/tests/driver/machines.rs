@@ -7,6 +7,7 @@ use kvd_core::driver::{Note, SnapshotOrder};
 use kvd_store::machine::{Key, Machines, Never, State, StateMachine, View};
 use raft_core::{LogIndex, Storage as _, Term};
 
+use crate::make::driver_with_machines;
 use crate::world::{ET, World, Write, is_reply, put};
 
 const COUNT: Key<u8> = Key::new("n");
@@ -34,16 +35,21 @@ impl StateMachine for Counter {
 }
 
 /// Three nodes. The given ones have the machine.
-#[expect(deprecated, reason = "the drivers exist already")]
 fn world(with: &[u64]) -> World {
-    let mut world = World::new(3);
+    World::led(linked(with, &Counter.into()))
+}
+
+/// Three linked nodes without a leader. The given ones have these machines.
+fn linked(with: &[u64], machines: &Machines) -> World {
+    let mut world = World::without_links(3, |_| {});
     for id in with {
-        world.node_mut(*id).driver.set_machines(Counter.into());
+        let node = world.node_mut(*id);
+        node.driver = driver_with_machines(*id, 3, &node.disk, machines.clone());
     }
-    for id in with {
-        announce(&mut world, *id);
+    for (one, other) in [(1, 2), (1, 3), (2, 3)] {
+        world.link_up(one, other);
     }
-    World::led(world)
+    world
 }
 
 /// Tells all other nodes that this one has the machine.
@@ -282,13 +288,8 @@ impl StateMachine for Queue {
 }
 
 #[test]
-#[expect(deprecated, reason = "the drivers exist already")]
 fn machine_shrinks_while_the_memory_or_the_disks_are_full() {
-    let mut world = crate::history::cluster();
-    for id in world.ids() {
-        world.node_mut(id).driver.set_machines(Queue.into());
-        announce(&mut world, id);
-    }
+    let mut world = crate::history::cluster_of(linked(&[1, 2, 3], &Queue.into()));
     let run = |world: &mut World, kib| {
         let write = world.write(2, Write::bare(count(kib)));
         world.settle();

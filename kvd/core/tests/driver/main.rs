@@ -34,7 +34,6 @@ mod outcomes;
 mod peer_restarts;
 mod queue;
 mod reads;
-mod released;
 mod repair;
 mod replay;
 mod requests;

@@ -6,6 +6,8 @@ use kvd_api::protocol::MemberAddress;
 use kvd_core::driver::{Driver, DriverOptions, HASH_EVERY, Input, TURN_APPLY_BYTES};
 use kvd_core::peers::wire::peer::LINEAGE_PROTOCOL;
 use kvd_core::storage::log_cache::LogCache;
+use kvd_core::storage::snapshots::Divergence;
+use kvd_store::machine::Machines;
 use kvd_store::store::Store;
 use raft_core::{Configuration, EntryId, InitialState, Node, NodeId};
 
@@ -76,16 +78,37 @@ pub fn driver_with_log(
     if let Some(last) = last {
         log.note_stored(last.index, last.term);
     }
-    start(id, options, log, disk)
+    start(id, options, log, disk, empty_store(), None)
+}
+
+/// As [`driver`], with state machines.
+pub fn driver_with_machines(id: u64, count: u64, disk: &Disk, machines: Machines) -> Driver {
+    let log = LogCache::new(founded_by(count), EntryId::default(), None, 1 << 20);
+    let store = empty_store().with_machines(machines);
+    start(id, options(id, count), log, disk, store, None)
 }
 
 /// As [`driver`], after a restart. The entries of the disk are committed, and change no voter.
 pub fn restarted_driver(id: u64, count: u64, disk: &mut Disk) -> Driver {
+    restarted_with_mark(id, count, disk, None)
+}
+
+/// As [`restarted_driver`], with the mark that a diverged replica finds in its directory.
+pub fn restarted_with_mark(
+    id: u64,
+    count: u64,
+    disk: &mut Disk,
+    mark: Option<Divergence>,
+) -> Driver {
     let mut initial = founded_by(count);
     (initial.hard_state, initial.commit) = (disk.restart(), disk.synced());
     let mut log = LogCache::new(initial, EntryId::default(), None, u64::MAX);
     log.append(&Vec::from_iter(disk.entries.values().cloned()));
-    start(id, options(id, count), log, disk)
+    start(id, options(id, count), log, disk, empty_store(), mark)
+}
+
+fn empty_store() -> Store {
+    Store::new(StoreLimits::default())
 }
 
 fn founded_by(count: u64) -> InitialState {
@@ -95,16 +118,17 @@ fn founded_by(count: u64) -> InitialState {
     }
 }
 
-fn start(id: u64, options: DriverOptions, log: LogCache, disk: &Disk) -> Driver {
+fn start(
+    id: u64,
+    options: DriverOptions,
+    log: LogCache,
+    disk: &Disk,
+    store: Store,
+    mark: Option<Divergence>,
+) -> Driver {
     let mut config = raft_core::Config::new(NodeId(id), 0x5EED + id);
     config.election_timeout_ticks = u32::try_from(ET).unwrap();
     config.max_apply_bytes = TURN_APPLY_BYTES;
     let node = Node::new(config, log).unwrap();
-    Driver::start(
-        options,
-        node,
-        Store::new(StoreLimits::default()),
-        &disk.report(),
-        None,
-    )
+    Driver::start(options, node, store, &disk.report(), mark)
 }

@@ -1,8 +1,8 @@
 //! Members whose address differs from the one in the member table.
 
 use kvd_api::auth::{Principal, Role};
-use kvd_api::protocol::{MemberPlace, MemberRequest, Request, Response};
-use kvd_core::driver::{Input, Note};
+use kvd_api::protocol::{Consistency, MemberPlace, MemberRequest, Request, Response};
+use kvd_core::driver::{Input, Note, Output};
 use raft_core::NodeId;
 
 use crate::world::World;
@@ -131,4 +131,30 @@ fn administrator_tells_one_node_where_members_are() {
         assert!(refusal.to_string().contains(why), "{refusal}");
     }
     assert!(world.node(3).dialled.is_empty());
+}
+
+#[test]
+fn orders_for_backups_and_addresses_follow_the_other_outputs() {
+    let mut world = World::led_by_n1(3);
+    let backup = Request::Backup {
+        consistency: Consistency::Local,
+        timeout_ms: 1_000,
+    };
+    let members = vec![MemberPlace {
+        name: "n2".to_owned(),
+        address: "n2:2".to_owned(),
+    }];
+    for request in [backup, Request::FindMembers { members }] {
+        world.ask_as(1, Principal::new(Role::Admin, "root"), request);
+    }
+    let outputs = world.node_mut(1).driver.run_turn();
+    let is_in_order = matches!(
+        outputs[..],
+        [
+            Output::Answer { .. },
+            Output::Backup(_),
+            Output::Dial { .. }
+        ]
+    );
+    assert!(is_in_order, "{outputs:?}");
 }

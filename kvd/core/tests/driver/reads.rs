@@ -3,7 +3,7 @@
 
 use kvd_api::auth::{Principal, Role};
 use kvd_api::protocol::{Consistency, Refusal, Request};
-use kvd_core::driver::Input;
+use kvd_core::driver::{Input, Output};
 use raft_core::{LogIndex, Message, NodeId};
 
 use crate::world::{CLIENT, ET, Packet, World, Write, is_heartbeat, put};
@@ -251,5 +251,7 @@ fn no_backup_begins_for_a_client_that_has_left_in_the_same_turn() {
     };
     world.ask_as(1, Principal::new(Role::Admin, "root"), backup);
     world.handle(1, Input::ClientGone(CLIENT));
-    assert!(world.node_mut(1).driver.take_backup_orders().is_empty());
+    let outputs = world.node_mut(1).driver.run_turn();
+    let is_backup = |output: &Output| matches!(output, Output::Backup(_));
+    assert!(!outputs.iter().any(is_backup), "{outputs:?}");
 }
