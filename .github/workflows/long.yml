@@ -2,7 +2,7 @@ name: long
 
 on:
   schedule:
-    - cron: "17 1 * * 6"
+    - cron: "17 1 * * *"
   workflow_dispatch:
 
 permissions:

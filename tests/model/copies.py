@@ -97,7 +97,7 @@ class World:
 
     def __init__(self, model: Model, state: State) -> None:
         self.model = model
-        for name, value in zip(State._fields, state):
+        for name, value in zip(State._fields, state, strict=True):
             setattr(self, name, value)
         self.queues = dict(state.queues)
 

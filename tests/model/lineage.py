@@ -115,7 +115,7 @@ class Model:
 
 class World:
     """A state, to be changed by one step."""
-    __slots__ = "model", "nodes", "queues", "live", "rest"
+    __slots__ = "live", "model", "nodes", "queues", "rest"
 
     def __init__(self, model, state):
         self.model = model
@@ -356,7 +356,7 @@ def operator_steps(model, state, i, node):
 
 def message_steps(model, state, i, k):
     """The next message from k to i. `identity` is stored at once, unless the budget allows a delay."""
-    case, rest, queue = model.case, state[3], state[1][i * model.count + k]
+    rest, queue = state[3], state[1][i * model.count + k]
     if not queue:
         return
     message = model.things[queue[0]]

@@ -31,7 +31,7 @@ class Failure(Exception):
 def run(home: Path, program: Path | str, words: str, seconds: int = RUN_SECONDS) -> str:
     command = [program, *shlex.split(words)]
     done = subprocess.run(
-        command, cwd=home, capture_output=True, text=True, timeout=seconds, stdin=subprocess.DEVNULL
+        command, cwd=home, capture_output=True, text=True, timeout=seconds, stdin=subprocess.DEVNULL, check=False
     )
     if done.returncode != 0:
         raise Failure(f"{program} {words}\n{done.stderr[-1000:]}")
@@ -144,7 +144,7 @@ def started(
         make_certificates(home)
         nodes = Nodes(home, programs["etcd"])
         lines = kvd_arguments(home, programs[store]) if store == "kvd" else etcd_arguments()
-        for node, words in zip(NODES, lines):
+        for node, words in zip(NODES, lines, strict=True):
             enter = [*ENTER_GROUP, str(groups[node])] if groups else []
             nodes.commands[node] = [*enter, str(programs[store] / store), *words.split()]
             stack.callback(nodes.kill, node)

@@ -29,8 +29,10 @@ def draw(rows: list[tuple[str, float, float | None]]) -> str:
     """Takes the name of each load, and its ratios of work and rate."""
     height = TOP + ROW * len(rows) + 8
     parts = [
-        f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{height}"'
-        f' viewBox="0 0 {WIDTH} {height}" role="img">',
+        (
+            f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{height}"'
+            f' viewBox="0 0 {WIDTH} {height}" role="img">'
+        ),
         f"<title>{TITLE}</title><style>{STYLE}</style>",
         '<rect class="back" width="100%" height="100%"/>',
         f'<text x="16" y="26" style="font-size:16px">{TITLE}</text>',

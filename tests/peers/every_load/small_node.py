@@ -114,7 +114,7 @@ def main() -> None:
     print(f"| in {options.mib} MiB | kvd | then | etcd | then |\n|---|---|---|---|---|")
     for name, grow in ROWS.items():
         rounds = [[measure(store, grow, options) for store in STORES] for _ in range(options.rounds)]
-        medians = map(median_low, zip(*rounds))
+        medians = map(median_low, zip(*rounds, strict=True))
         print(f"| {name} |", *(f"{fitted:,} | {end} |" for fitted, end in medians), flush=True)
 
 

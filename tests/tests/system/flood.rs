@@ -1,6 +1,6 @@
 //! More writes than a leader can take.
 //!
-//! `.ci/run` runs this alone. Beside other clusters the writes arrive no faster than the leader
+//! The long tier runs this alone. Beside other clusters the writes arrive no faster than the leader
 //! commits them, and so they never queue.
 
 use kvd_tests::{Cluster, Flood};

@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # The commands of a rehearsal. Node N has the address $NET.N, the name nN and the directory dN.
 # SCHEME is that of the peers. AT is the node that is asked.
 
@@ -22,6 +23,7 @@ member() { # N, listed nodes, token, flags
         flags="$flags --peer-cert-file peer.pem --peer-key-file peer.key --peer-trusted-ca-file ca.pem --peer-client-cert-auth"
     fi
     shift 3
+    # shellcheck disable=SC2086 # The flags are several words.
     exec ./etcd $flags --listen-client-urls "$clients" --advertise-client-urls "$clients" "$@" >>"$log" 2>&1
 }
 
@@ -42,12 +44,14 @@ copy() { rm -rf "d$2" && cp -a "d$1" "d$2"; }
 await() { ctl "$1" get --consistency l any; }
 
 id_of() { ctl "$2" member list | grep -F "$NET.$1:2380" | cut -d, -f1; } # N, AT
+# shellcheck disable=SC2086 # The last argument holds any number of flags.
 add() { ctl "$2" member add "n$1" --peer-urls "$(url "$1")" $3; }
 promote() { ctl "$2" member promote "$(id_of "$@")"; }
 update() { ctl "$2" member update "$(id_of "$@")" --peer-urls "$(url "$3")"; }
 remove() { ctl "$2" member remove "$(id_of "$@")"; }
 
 save() { ctl "$1" snapshot save snapshot.db; }
+# shellcheck disable=SC2046,SC2086 # Both give several flags.
 restore() { etcdutl snapshot restore snapshot.db $(place "$@") $4; }
 compact() { ctl "$1" compact "$(ctl "$1" get any -w fields | sed -n 's/^"Revision" : //p')"; }
 

@@ -38,7 +38,7 @@ def spawn(job: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
     async def run_or_exit() -> None:
         try:
             await job
-        except Exception:
+        except Exception:  # noqa: BLE001 (any failure of a task must end the whole test)
             traceback.print_exc()
             os._exit(1)
 
@@ -111,7 +111,7 @@ async def run(store: Store, kills: int) -> dict[str, Any]:
     watches = [Watch(prefix) for prefix in prefixes[:CLIENTS]]
     watching = [
         spawn(client.watch(watch.prefix, FIRST_REVISION, watch.seen))
-        for client, watch in zip(clients, watches)
+        for client, watch in zip(clients, watches, strict=False)
     ]
     await spawn(work(clients, kills, notes))
     changes = await read_history(clients[0])
