@@ -7,7 +7,6 @@
 
 mod export_format;
 mod ignored;
-pub(crate) mod spellings;
 #[cfg(test)]
 mod tests;
 
@@ -41,6 +40,12 @@ const SYNONYMS: &[(&str, &[&str])] = &[
     ("compaction", &["compact"]),
     ("cluster", &["init", "status", "member"]),
     ("log", &["timeline", "node"]),
+    ("events", &["timeline"]),
+    ("snapshot", &["backup"]),
+    ("ping", &["check"]),
+    ("latency", &["check"]),
+    ("scrub", &["check"]),
+    ("token", &["member"]),
     ("members", &["member"]),
     ("nodes", &["member"]),
 ];
@@ -84,7 +89,7 @@ pub(crate) fn parse(
         matches
             .subcommand()
             .map(|(name, rest)| (name, rest.subcommand_name())),
-        Some(("member", Some("add" | "replace")) | ("token", Some("create")))
+        Some(("member", Some("add" | "replace")))
     );
     // These two read the files in the directories.
     if !cli.global.dirs.is_empty() && !matches!(matches.subcommand_name(), Some("timeline" | "why"))
@@ -137,7 +142,6 @@ fn matches(
     // The subcommands know the global options only once the tree is built.
     root.build();
     let words = without_help_command(root, with_help_first(root, words))?;
-    let words = spellings::current(root, words);
     let first = command_places(root, &words)
         .first()
         .map(|at| words[*at].clone());
@@ -155,7 +159,7 @@ fn with_help_first(root: &Command, mut words: Vec<OsString>) -> Vec<OsString> {
         && words[help] == "help"
     {
         let command = root.find_subcommand(&words[group]);
-        if command.is_some_and(Command::has_subcommands) || spellings::was_group(&words[group]) {
+        if command.is_some_and(Command::has_subcommands) {
             words.swap(group, help);
         }
     }
@@ -285,7 +289,7 @@ fn sort(root: &Command, words: impl IntoIterator<Item = OsString>) -> Sorted {
                 }
                 if let Some(verb) = command.find_subcommand(&word) {
                     command = verb;
-                } else {
+                } else if suggestions.is_empty() {
                     suggestions.extend(synonyms(&word, command));
                 }
                 head.push(word);

@@ -7,7 +7,7 @@ mod cert;
 mod chart;
 mod check;
 mod coordination;
-mod examples;
+pub(crate) mod examples;
 mod files;
 pub(crate) mod help;
 mod live;
@@ -40,7 +40,7 @@ pub(crate) use records::{DebugArgs, SourceArgs, TimelineArgs, WhyVerb};
 pub(crate) use rights::{
     AuthVerb, HttpDoor, LevelArgs, MembershipArgs, PasswordArgs, PermissionArgs, RoleVerb, UserVerb,
 };
-pub(crate) use token::{BundleTokenArgs, TokenVerb};
+pub(crate) use token::BundleTokenArgs;
 
 /// The command-line client of kvd, a replicated key-value store.
 #[derive(Debug, Parser)]
@@ -246,9 +246,6 @@ pub(crate) enum Verb {
         after_help = "A learner becomes a voter by itself once it has caught up. If one does not, member promote NODE says why."
     )]
     Member(MemberCommand),
-    /// Older spellings of member add --token, member token, member list --tokens and member remove.
-    #[command(subcommand, hide = true)]
-    Token(TokenVerb),
     /// The jobs of the Helm chart.
     #[command(subcommand, hide = true)]
     Chart(ChartVerb),

@@ -169,7 +169,6 @@ async fn dispatch(verb: Verb, global: &Global, memory: &Memory) -> Result<Answer
         Verb::Member(MemberCommand::Token(args)) => {
             admin::member::token::of_bundle(&args.file, args.ttl, global, memory).await
         }
-        Verb::Token(verb) => admin::member::token::run(verb, global, memory).await,
         Verb::Node(verb) => admin::node::run(verb, global, &session()?).await,
         Verb::Chart(verb) => chart::run(verb, global).await,
         Verb::Shell => shell::run(&Printer::new(global)),

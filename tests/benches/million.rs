@@ -365,7 +365,7 @@ fn backups(cluster: &mut Cluster, keys: u64) {
         std::thread::sleep(QUIET);
         let probe = Probe::start(cluster, keys);
         let asked = &cluster.nodes[node].name;
-        let words = ["snapshot", "save", &name, "--force", "--node", asked];
+        let words = ["backup", "save", &name, "--force", "--node", asked];
         let ran = measured(cluster.kvctl_command(&words), what);
         probe.finish(what);
         let bytes = std::fs::metadata(&file).map_or(0, |file| file.len());
@@ -374,7 +374,7 @@ fn backups(cluster: &mut Cluster, keys: u64) {
         turns(cluster, what);
     }
     memory(cluster, keys, "after backups");
-    let inspect = cluster.kvctl_command(&["snapshot", "inspect", &name]);
+    let inspect = cluster.kvctl_command(&["backup", "inspect", &name]);
     println!("backup   {}", measured(inspect, "inspect"));
     let into = cluster.home().join("restored").display().to_string();
     let member = "n1=127.0.0.1:7400";

@@ -93,7 +93,7 @@ impl ClusterBuilder {
     }
 
     /// Sets the addresses of the nodes, instead of free ports on loopback. The first one of each
-    /// node is for `kvctl cluster init` and may be a name, the second one is for the test.
+    /// node is for `kvctl init` and may be a name, the second one is for the test.
     #[must_use]
     pub fn at(mut self, places: Vec<(String, SocketAddr)>) -> ClusterBuilder {
         self.places = places;
@@ -189,13 +189,13 @@ impl Cluster {
         self.home.path()
     }
 
-    /// The directory that `kvctl cluster init` created.
+    /// The directory that `kvctl init` created.
     #[must_use]
     pub fn secrets(&self) -> PathBuf {
         self.home().join("secrets")
     }
 
-    /// The text of a file that `kvctl cluster init` created.
+    /// The text of a file that `kvctl init` created.
     ///
     /// # Panics
     /// There is no such file.
@@ -208,7 +208,7 @@ impl Cluster {
     /// The cluster's own certificate authority.
     ///
     /// # Panics
-    /// The files of `kvctl cluster init` are invalid.
+    /// The files of `kvctl init` are invalid.
     #[must_use]
     pub fn authority(&self) -> Authority {
         Authority::from_pem(self.id, &self.secret("ca.pem"), &self.secret("ca.key"))
@@ -247,7 +247,7 @@ impl Cluster {
             ));
         }
         let mut command = match backup {
-            None => self.kvctl_command(&["cluster", "init", "test"]),
+            None => self.kvctl_command(&["init", "test"]),
             Some(backup) => {
                 let mut restore = self.kvd_command(&["restore"]);
                 restore.arg(backup);
@@ -530,8 +530,7 @@ impl Cluster {
     /// Saves a backup, and returns what `kvctl` says about it.
     pub fn save(&self, file: &Path) -> serde_json::Value {
         let file = file.display().to_string();
-        self.kvctl(&["snapshot", "save", &file, "-o", "json"])
-            .json()
+        self.kvctl(&["backup", "save", &file, "-o", "json"]).json()
     }
 
     /// All keys of one node, by a local read.

@@ -1,6 +1,6 @@
 //! Runs clusters of real `kvd` processes on loopback.
 //!
-//! A [`Cluster`] is created with the same commands as a user's cluster: `kvctl cluster init`,
+//! A [`Cluster`] is created with the same commands as a user's cluster: `kvctl init`,
 //! `kvd join --dir`, `kvd run`. Its nodes can be killed, paused and stopped cleanly. If a test
 //! fails, their logs are printed and kept. All other files are removed at the end.
 //!

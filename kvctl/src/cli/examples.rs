@@ -3,7 +3,7 @@
 use clap::Command;
 
 /// An example belongs to the command that it begins with. The most usual one comes first.
-const EXAMPLES: &[&str] = &[
+pub(crate) const EXAMPLES: &[&str] = &[
     "kvctl set color red",
     "kvctl set session/ann 1 --ttl 30s",
     "kvctl set owner ann --if-absent",

@@ -4,7 +4,6 @@ use clap::builder::Styles;
 use clap::{Args as _, Command, CommandFactory as _};
 
 use super::{Cli, Global, examples};
-use crate::arguments::spellings;
 
 /// Commands under one heading.
 struct Group {
@@ -109,26 +108,9 @@ pub(crate) fn topic(name: &str) -> Option<Command> {
 
 /// The command for the manual page `kvctl.1`, which also has what the help leaves out.
 pub(crate) fn first_page() -> Command {
-    let older = spellings::OLDER.into_iter().chain([
-        ("status --watch", "top"),
-        (
-            "token create",
-            "member add --token, member replace --token, member token",
-        ),
-        ("token list", "member list --tokens"),
-        (
-            "token revoke",
-            "member remove, only for a node that has not joined",
-        ),
-    ]);
-    let older: Vec<String> = older
-        .map(|(older, present)| format!("  {older:16}{present}"))
-        .collect();
     Cli::command().after_help(format!(
         "{PLACE_OF_OPTIONS}\n\nEach option is also an environment variable, such as KVCTL_ENDPOINTS or KVCTL_NO_INPUT.\n\n\
-         More output formats:\n{MORE_FORMATS}\n\nExit codes:\n{EXIT_CODES}\n\n\
-         Older spellings, and what they stand for:\n{}",
-        older.join("\n")
+         More output formats:\n{MORE_FORMATS}\n\nExit codes:\n{EXIT_CODES}"
     ))
 }
 

@@ -12,12 +12,6 @@ const INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// `status`
 #[derive(Debug, Args)]
 pub(crate) struct StatusArgs {
-    /// Keep showing the cluster until q or Ctrl-C, as kvctl top does.
-    #[arg(long, short, hide = true)]
-    pub(crate) watch: bool,
-    /// Time between two looks with --watch.
-    #[arg(long, default_value = "1s", value_parser = parse_interval, value_name = "DURATION", requires = "watch", hide = true)]
-    pub(crate) interval: Duration,
     /// Show only this node, with all details; exit code 1 if it does not answer.
     #[arg(long, value_name = "NAME")]
     pub(crate) node: Option<String>,

@@ -1,5 +1,6 @@
 //! Options of the commands that read what the nodes recorded.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
@@ -63,7 +64,7 @@ pub(crate) struct TimelineArgs {
 )]
 pub(crate) struct DebugArgs {
     /// A new file, by default one that is named after the time; `-` writes to standard output.
-    #[arg(value_parser = OsStringValueParser::new().map(PathBuf::from))]
+    #[arg(value_parser = OsStringValueParser::new().try_map(parse_debug_file))]
     pub(crate) file: Option<PathBuf>,
     /// How far back events are collected.
     #[arg(long, default_value = "1h", value_parser = parse_duration, value_name = "DURATION")]
@@ -97,6 +98,16 @@ impl Default for WhyVerb {
             since: Duration::from_secs(3600),
             source: SourceArgs::default(),
         }
+    }
+}
+
+/// Refuses the words that people mean as a subcommand: they would not look for a file of that name.
+fn parse_debug_file(name: OsString) -> Result<PathBuf, String> {
+    match name.to_str() {
+        Some(word @ ("bundle" | "help")) => Err(format!(
+            "kvctl debug has no subcommands; write ./{word} for a file of this name"
+        )),
+        _ => Ok(name.into()),
     }
 }
 

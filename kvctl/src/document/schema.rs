@@ -40,7 +40,6 @@ const EVENT: Form = one::<records::RecordedEvent>();
 const EVENTS: Form = list::<records::RecordedEvents, records::RecordedEvent>();
 const KEYS: Form = list::<keys::Keys, Key>();
 const LEASES: Form = list::<leases::LeaseList, leases::Lease>();
-const LIVE: Form = one::<cluster::LiveReport>();
 const MEMBERS_CHANGED: Form = one::<members::MembersChanged>();
 const NODES_TOLD: Form = list::<members::NodesTold, members::NodeTold>();
 const RIGHTS_CHANGED: Form = one::<rights::RightsChanged>();
@@ -194,13 +193,10 @@ const COMMANDS: &[(&str, &[Form])] = &[
     ("set", &[WRITTEN]),
     (
         "status",
-        &[list::<cluster::ClusterReport, cluster::NodeState>(), LIVE],
+        &[list::<cluster::ClusterReport, cluster::NodeState>()],
     ),
     ("timeline", &[EVENTS, EVENT]),
-    ("token create", &[TOKEN, MEMBERS_CHANGED]),
-    ("token list", &[TOKENS]),
-    ("token revoke", &[MEMBERS_CHANGED]),
-    ("top", &[LIVE]),
+    ("top", &[one::<cluster::LiveReport>()]),
     (
         "txn",
         &[

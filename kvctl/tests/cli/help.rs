@@ -36,9 +36,6 @@ fn help_is_a_command() {
         ("-o json help member add", "member add --help"),
         ("member help", "member --help"),
         ("member help add", "member add --help"),
-        ("debug help", "debug --help"),
-        ("log help", "node discard-log --help"),
-        ("help snapshot save", "backup save --help"),
     ] {
         assert_eq!(printed(line), printed(same), "{line}");
     }
@@ -66,15 +63,36 @@ fn global_options_and_exit_codes_stand_once() {
 }
 
 #[test]
-fn help_has_no_older_spellings() {
+fn help_leaves_out_the_rare_formats() {
     let all = printed("--help");
-    for older in [
-        "cluster", "snapshot", "token", "ping", "latency", "scrub", "events", "log",
-    ] {
-        assert!(!all.contains(&format!("\n  {older} ")), "{older}: {all}");
-    }
     assert!(!all.contains("jsonl"), "{all}");
-    assert!(!printed("status --help").contains("--watch"));
+}
+
+#[test]
+fn likely_guesses_are_refused_with_advice_and_write_nothing() {
+    for (line, advice) in [
+        ("snapshot save b", "'backup'"),
+        ("cluster init prod n1=127.0.0.1:9", "'init'"),
+        ("ping", "'check'"),
+        ("latency", "'check'"),
+        ("scrub n1", "'check'"),
+        ("events --follow", "'timeline'"),
+        ("log discard", "'node'"),
+        ("token create n4=127.0.0.1:9", "'member'"),
+        ("token list", "'member'"),
+        ("token revoke n4", "'member'"),
+        ("debug bundle", "no subcommands"),
+        ("debug bundle b", "no subcommands"),
+        ("debug help", "no subcommands"),
+        ("status --watch", "unexpected argument '--watch'"),
+        ("status -w", "unexpected argument '-w'"),
+    ] {
+        let dir = tempdir();
+        let words: Vec<&str> = line.split(' ').collect();
+        let message = stderr(dir.path(), &words, 2);
+        assert!(message.contains(advice), "{line}: {message}");
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0, "{line}");
+    }
 }
 
 #[test]
@@ -97,11 +115,7 @@ fn commands_of_kvd_point_there() {
 
 #[test]
 fn restore_points_to_kvd() {
-    for words in [
-        &["restore", "x"][..],
-        &["backup", "restore"],
-        &["snapshot", "restore"],
-    ] {
+    for words in [&["restore", "x"][..], &["backup", "restore"]] {
         let message = stderr(tempdir().path(), words, 2);
         assert!(
             message.contains("kvd restore") && !message.contains("history"),

@@ -46,9 +46,7 @@ fn dead_cluster(dir: &Path) {
     let socket = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
     let node = format!("n1={}", socket.local_addr().unwrap());
     drop(socket);
-    kvctl(dir, &["cluster", "init", "dead", &node])
-        .assert()
-        .success();
+    kvctl(dir, &["init", "dead", &node]).assert().success();
 }
 
 fn mode(file: &Path) -> u32 {
@@ -56,10 +54,9 @@ fn mode(file: &Path) -> u32 {
 }
 
 #[test]
-fn cluster_init_writes_consistent_bundles_and_keys_that_others_cannot_read() {
+fn init_writes_consistent_bundles_and_keys_that_others_cannot_read() {
     let dir = tempdir();
     let nodes = [
-        "cluster",
         "init",
         "prod",
         "n1=127.0.0.1:7411",
@@ -98,7 +95,7 @@ fn cluster_init_writes_consistent_bundles_and_keys_that_others_cannot_read() {
 
 /// Creates the cluster `prod` with one node, which does not run.
 fn init(home: &Path) {
-    kvctl(home, &["cluster", "init", "prod", "n1=127.0.0.1:7411"])
+    kvctl(home, &["init", "prod", "n1=127.0.0.1:7411"])
         .assert()
         .success();
 }
@@ -127,13 +124,7 @@ fn cluster_init_adds_a_context_that_works_as_credentials() {
 #[test]
 fn keys_of_a_cluster_are_never_overwritten() {
     let dir = tempdir();
-    let init = [
-        "cluster",
-        "init",
-        "prod",
-        "n1=127.0.0.1:7411",
-        "--no-context",
-    ];
+    let init = ["init", "prod", "n1=127.0.0.1:7411", "--no-context"];
     kvctl(dir.path(), &init).assert().success();
     let before = fs::read(dir.path().join("prod/ca.key")).unwrap();
     let message = stderr(dir.path(), &init, 2);

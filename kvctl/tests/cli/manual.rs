@@ -46,12 +46,7 @@ fn the_manual_has_a_page_for_every_command() {
     );
     assert!(page.contains("kvctl context export prod"), "{page}");
     let first = fs::read_to_string(dir.path().join("man1/kvctl.1")).unwrap();
-    for part in [
-        "KVCTL_ENDPOINTS",
-        "jsonl",
-        "outcome unknown",
-        "cluster init",
-    ] {
+    for part in ["KVCTL_ENDPOINTS", "jsonl", "outcome unknown"] {
         assert!(first.contains(part), "{part}: {first}");
     }
     let message = stderr(dir.path(), &["man", "man1/kvctl.1"], 70);

@@ -306,22 +306,10 @@ async fn status(endpoint: Endpoint) -> HttpResponse {
     }
 }
 
-/// The node's part of `kvctl status -o json`, the field names of the older interface, and the
-/// health of the cluster.
+/// The node's part of `kvctl status -o json`, and the health of the cluster.
 fn status_json(status: &NodeStatus, health: &Health) -> Result<Value, serde_json::Error> {
     let mut json = serde_json::to_value(status)?;
     json["health"] = serde_json::to_value(health)?;
-    let older = json!({
-        "state": status.role,
-        "voted for": status.voted_for,
-        "commit index": status.commit_index,
-        "last applied": status.last_applied,
-        "next index": status.next_index,
-        "match index": status.match_index,
-    });
-    if let (Value::Object(all), Value::Object(older)) = (&mut json, older) {
-        all.extend(older);
-    }
     Ok(json)
 }
 

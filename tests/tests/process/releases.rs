@@ -1,7 +1,6 @@
-//! Tests that the data of each release keeps working.
+//! Tests that the data of each release opens, and what the programs say about their version.
 
 mod data;
 mod logs;
 mod machines;
-mod spellings;
 mod version;

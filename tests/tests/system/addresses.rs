@@ -29,7 +29,7 @@ struct Moving {
 
 impl Moving {
     /// Starts a cluster on machines with these addresses. A node uses the first address of its
-    /// machine; `known_as` returns the address for `cluster init`.
+    /// machine; `known_as` returns the address for `init`.
     fn start(places: [&[&str]; 3], known_as: impl Fn(usize, &Machines) -> String) -> Moving {
         let dir = tempfile::tempdir().expect("a directory for a test");
         let mut machines = Machines::new(3, dir.path());
@@ -49,7 +49,7 @@ impl Moving {
         moving
     }
 
-    /// As [`start`](Moving::start), with IP addresses for `cluster init`, on which alone the nodes
+    /// As [`start`](Moving::start), with IP addresses for `init`, on which alone the nodes
     /// listen.
     fn strict(places: [&str; 3]) -> Moving {
         let mut moving = Moving::start(places.each_ref().map(std::slice::from_ref), |node, all| {

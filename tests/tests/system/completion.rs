@@ -23,7 +23,10 @@ const CASES: [(&str, &str); 19] = [
     ),
     ("--context test get 'col", "--context test get color"),
     ("--context test put col", "--context test put color"),
-    ("--context test ping n", "--context test ping n1"),
+    (
+        "--context test check ping n",
+        "--context test check ping n1",
+    ),
     ("help member upd", "help member update"),
     ("import two", "import two words.tsv"),
     ("import my\\ dir/a", "import my dir/a b.tsv"),

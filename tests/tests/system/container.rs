@@ -97,7 +97,7 @@ fn commands_of_kvctl_end_at_term() {
             assert_eq!(kvctl.terminate(), Some(0), "{line}");
         }
         // This one has nothing to leave in order.
-        let kvctl = start("ping --count 10000 --verbose");
+        let kvctl = start("check ping --count 10000 --verbose");
         kvctl.unshare.wait_for_note("asking");
         assert_eq!(kvctl.terminate(), Some(143));
         cluster.kvctl_line("elect e --show").expect_code(1);

@@ -19,7 +19,7 @@ fn unit_restarts_what_failed_without_end_and_not_what_a_restart_cannot_mend() {
     with_site(|site| {
         site.provide(binaries(), "bin");
         let run = |line| site.run("n1", line).ok();
-        run("kvctl cluster init one n1=127.0.0.1:7400; kvd install; kvd join one/n1.kvd --start");
+        run("kvctl init one n1=127.0.0.1:7400; kvd install; kvd join one/n1.kvd --start");
         run("kvctl set color red --timeout 60s");
         for failures in 1..=FAILURES {
             run("kill -KILL $(systemctl show kvd --value --property MainPID)");
@@ -88,7 +88,10 @@ fn check_stop(site: &Site) {
     assert_eq!(site.property("n3", "Result"), "success");
     // Only a node that has handed over lives to see its successor.
     let events = site
-        .run("n3", "kvctl events --data-dir /var/lib/kvd -o jsonl")
+        .run(
+            "n3",
+            "kvctl timeline --list --data-dir /var/lib/kvd -o jsonl",
+        )
         .ok();
     let (_, after) = events.rsplit_once(r#""stopping""#).expect("it was stopped");
     assert!(

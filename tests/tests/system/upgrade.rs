@@ -292,7 +292,7 @@ fn old_node_is_backed_up_or_named_as_too_old() {
             .build();
         cluster.programs = binaries().clone();
         cluster.kvctl(&["set", "k", "saved"]).ok();
-        let ran = cluster.kvctl(&["snapshot", "save", "b"]);
+        let ran = cluster.kvctl(&["backup", "save", "b"]);
         let backup = cluster.home().join("b");
         if release.is_first() {
             let ran = ran.expect_code(7);

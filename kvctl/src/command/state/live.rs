@@ -1,4 +1,4 @@
-//! `kvctl top` and `kvctl status --watch`: show the cluster live.
+//! `kvctl top`: shows the cluster live.
 //!
 //! A task looks at the cluster in each interval. On a terminal, this module draws the latest look
 //! and listens to the keyboard; otherwise it prints each look as a block of records.

@@ -9,8 +9,8 @@ use kvd_api::status::{NodeRole, NodeStatus, StorageState};
 use kvd_client::client::{Client, ClusterHealth, ClusterStatus, NodeReport};
 use serde_json::Value;
 
-use super::{limits, live};
-use crate::cli::{StatusArgs, TopArgs};
+use super::limits;
+use crate::cli::StatusArgs;
 use crate::command::Answer;
 use crate::command::nodes::{check_answered, chosen};
 use crate::command::table::{columns, table};
@@ -26,16 +26,6 @@ use crate::json;
 use crate::output::{View, record};
 
 pub(crate) async fn run(args: StatusArgs, session: &Session) -> Result<Answer, Fault> {
-    if args.watch {
-        let StatusArgs { interval, node, .. } = args;
-        let count = None;
-        let args = TopArgs {
-            interval,
-            node,
-            count,
-        };
-        return live::run(args, session).await;
-    }
     let client = session.client();
     let began = std::time::Instant::now();
     let status = Status::ask(&client).await;

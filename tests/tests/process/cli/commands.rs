@@ -1,4 +1,4 @@
-//! Commands of `kvctl` for people: `edit`, `ls --tree`, `ping`, `latency` and `check`.
+//! Commands of `kvctl` for people: `edit`, `ls --tree`, and `check`.
 
 mod key_leases;
 
@@ -66,7 +66,9 @@ fn checks_pass_on_a_sound_cluster_and_name_a_dead_node() {
         tree.starts_with("user/  3 keys\n  1/  2 keys\n    mail\n"),
         "{tree}"
     );
-    let times = cluster.kvctl(&["latency", "--duration", "200ms"]).ok();
+    let times = cluster
+        .kvctl(&["check", "latency", "--duration", "200ms"])
+        .ok();
     assert_eq!(times.lines().count(), 3, "{times}");
 
     let linearizable = wait_for("enough requests", PATIENCE, || {
@@ -96,7 +98,7 @@ fn checks_pass_on_a_sound_cluster_and_name_a_dead_node() {
     for command in [
         ["check", "net"].as_slice(),
         &["check", "data"],
-        &["ping", "-n", "2"],
+        &["check", "ping", "-n", "2"],
     ] {
         let ran = cluster.kvctl(command).expect_code(1);
         println!("{}", ran.text());
@@ -108,5 +110,5 @@ fn checks_pass_on_a_sound_cluster_and_name_a_dead_node() {
             "{text}"
         );
     }
-    cluster.kvctl(&["ping", "n9"]).expect_code(2);
+    cluster.kvctl(&["check", "ping", "n9"]).expect_code(2);
 }

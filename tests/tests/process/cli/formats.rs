@@ -16,7 +16,7 @@ use self::forms::Forms;
 use self::schema::Validator;
 
 /// Each command with arguments that it can be run with again and again. `-N` gets a new number each
-/// time, and `SECRETS` the directory of `kvctl cluster init`.
+/// time, and `SECRETS` the directory of `kvctl init`.
 const LINES: &[&str] = &[
     "set key value",
     "get key",
@@ -129,11 +129,9 @@ const LINES: &[&str] = &[
     "member promote n2",
     "cert renew --authority",
     "cert retire --dry-run --force",
-    "token create --bundle SECRETS/n1.kvd",
-    "token create n9=127.0.0.1:9 --dry-run",
+    "member add --token n9=127.0.0.1:9 --dry-run",
     "member token SECRETS/n1.kvd",
-    "token list",
-    "token revoke n9 --dry-run",
+    "member list --tokens",
     "completions bash",
     "schema",
 ];
@@ -251,7 +249,7 @@ fn prepare(cluster: &Cluster) {
     cluster
         .kvctl_line(&format!("set boss/{lease:x} n7 --lease {lease}"))
         .ok();
-    cluster.kvctl(&["snapshot", "save", "backup"]).ok();
+    cluster.kvctl(&["backup", "save", "backup"]).ok();
     cluster.kvctl(&["context", "export", "test", "shared"]).ok();
 }
 
@@ -260,8 +258,8 @@ fn run_all(cluster: &Cluster, formats: &[&str], mut take: impl FnMut(&str, &str,
     prepare(cluster);
     let mut number = 0;
     for line in LINES {
-        if *line == "token list" {
-            cluster.kvctl_line("token create n9=127.0.0.1:9").ok();
+        if *line == "member list --tokens" {
+            cluster.kvctl_line("member add --token n9=127.0.0.1:9").ok();
         }
         for &format in formats {
             number += 1;

@@ -8,7 +8,7 @@ fn completion_knows_keys_members_and_contexts() {
     for key in ["user/ann", "user/bob", "user/$(date)", "user/a b", "up"] {
         cluster.kvctl(&["set", key, "1"]).ok();
     }
-    cluster.kvctl_line("cluster init other n7=127.0.0.1:9").ok();
+    cluster.kvctl_line("init other n7=127.0.0.1:9").ok();
     cluster.kvctl_line("context use other").ok();
     let complete = |line: &str| {
         let mut command = cluster.kvctl_command(&["--", "kvctl"]);

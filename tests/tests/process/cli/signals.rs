@@ -24,8 +24,7 @@ fn commands_that_print_leave() {
     for line in [
         "watch color --initial",
         "top",
-        "status --watch",
-        "events --follow",
+        "timeline --follow",
         "elect e",
     ] {
         for signal in SIGNALS {
@@ -105,7 +104,7 @@ fn backup_leaves_no_partial_file() {
     let files = || std::fs::read_dir(&dir).expect("it exists").count();
     cluster.nodes[0].pause();
     for signal in SIGNALS {
-        let kvctl = start(&cluster, "snapshot save backups/b --timeout 10m");
+        let kvctl = start(&cluster, "backup save backups/b --timeout 10m");
         eventually("the partial file", || files() == 1);
         assert_leaves(kvctl, signal, 130);
         assert_eq!(files(), 0);

@@ -104,7 +104,7 @@ fn a_node_that_was_away_gets_another_snapshot_when_the_first_has_rotted() {
     // After a snapshot of the last entry, no other one is under way or due.
     let name = &cluster.nodes[leader].name;
     cluster
-        .kvctl(&["log", "discard", name, "--timeout", "60s"])
+        .kvctl(&["node", "discard-log", name, "--timeout", "60s"])
         .ok();
     let rotten = rot_snapshots(&cluster, leader);
     cluster.nodes[away].start();

@@ -18,7 +18,7 @@ fn create(cluster: &Cluster, ttl: &str) -> (NodeProcess, String) {
     let [address, http] = [(); 2].map(|()| SocketAddr::from(([127, 0, 0, 1], free_port())));
     let token = cluster
         .kvctl_line(&format!(
-            "token create n2={address} --http n2={http} --ttl {ttl}"
+            "member add n2={address} --token --http n2={http} --ttl {ttl}"
         ))
         .ok();
     assert_eq!(token.lines().count(), 1, "{token}");
@@ -60,7 +60,7 @@ fn node_joins_with_a_token_and_refuses_revoked_clients() {
         list_as("mallory", cluster.nodes[0].address).code == 6
     });
     let (mut node, token) = create(&cluster, "1h");
-    let listed = cluster.kvctl_line("token list").ok();
+    let listed = cluster.kvctl_line("member list --tokens").ok();
     assert!(
         listed.starts_with(&format!("n2\t{}\twaiting\t2", node.address)),
         "{listed}"
@@ -77,8 +77,7 @@ fn node_joins_with_a_token_and_refuses_revoked_clients() {
             .text()
             .contains("2 of 2 voters")
     });
-    assert_eq!(cluster.kvctl_line("token list").ok(), "");
-    cluster.kvctl_line("token revoke n2").expect_code(1);
+    assert_eq!(cluster.kvctl_line("member list --tokens").ok(), "");
     list_as("robot", node.address).expect_code(6);
     list_as("mallory", node.address).expect_code(6);
 }
@@ -88,8 +87,8 @@ fn node_joins_with_a_token_and_refuses_revoked_clients() {
 fn cluster_refuses_the_node_of_a_revoked_token() {
     let cluster = Cluster::builder().nodes(1).build();
     let (mut node, token) = create(&cluster, "1h");
-    cluster.kvctl_line("token revoke n2 --dry-run").ok();
-    cluster.kvctl_line("token revoke n2").ok();
+    cluster.kvctl_line("member remove n2 --dry-run").ok();
+    cluster.kvctl_line("member remove n2 --yes").ok();
     join(&cluster, &token).ok();
     node.start();
     assert_eq!(node.wait_exit(PATIENCE).code(), Some(67));
@@ -173,7 +172,12 @@ fn node_that_joined_in_time_outlives_its_token() {
 fn unusable_tokens_and_bundles_change_nothing() {
     let cluster = Cluster::builder().nodes(1).build();
     let (node, token) = create(&cluster, "1ms");
-    assert!(cluster.kvctl_line("token list").ok().contains("expired"));
+    assert!(
+        cluster
+            .kvctl_line("member list --tokens")
+            .ok()
+            .contains("expired")
+    );
     let refused = |ran: Ran, words: &[&str]| {
         let message = ran.expect_code(78).stderr;
         assert!(words.iter().all(|word| message.contains(word)), "{message}");
@@ -217,12 +221,30 @@ fn unusable_tokens_and_bundles_change_nothing() {
 }
 
 #[test]
+fn member_add_prints_a_token_and_keeps_it_off_the_command_line() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let two = cluster.kvctl_line("member add n2=127.0.0.1:8 n3=127.0.0.1:9 --token");
+    assert!(two.expect_code(2).stderr.contains("one node at a time"));
+    let line = format!("member add n2=127.0.0.1:{} --token --ttl 2h", free_port());
+    let added = cluster.kvctl_line(&line);
+    assert!(added.stderr.contains("kvd join --token - "), "{added:?}");
+    assert!(!cluster.home().join("n2.kvd").exists());
+    let join = cluster.kvd_command(&["join", "--token", "-", "--dir", "n2"]);
+    run_command(join, added.ok().as_bytes()).ok();
+    let listed = cluster.kvctl_line("member list --tokens").ok();
+    assert!(
+        listed.starts_with("n2\t") && listed.contains("waiting\t2"),
+        "{listed}"
+    );
+}
+
+#[test]
 fn name_in_a_deny_file_gets_no_token() {
     let cluster = Cluster::builder().nodes(1).build();
     std::fs::write(cluster.nodes[0].dir.join("tls/deny"), "n2\n").unwrap();
     cluster.kvctl_line("node reload").ok();
     let refused = cluster
-        .kvctl_line("token create n2=127.0.0.1:1")
+        .kvctl_line("member add n2=127.0.0.1:1 --token")
         .expect_code(2);
     assert!(
         refused.stderr.contains("kvctl cert allow n2"),

@@ -46,7 +46,7 @@ fn check_readers(cluster: &Cluster, dir: &str) {
     cluster.kvd(&["wal", "verify", dir]).ok();
     cluster.kvd(&["recover", "plan", dir]).ok();
     let events = cluster
-        .kvctl(&["events", "--data-dir", dir, "--timeout", "1s"])
+        .kvctl(&["timeline", "--list", "--data-dir", dir, "--timeout", "1s"])
         .ok();
     assert!(events.contains("n1"), "{events}");
 }

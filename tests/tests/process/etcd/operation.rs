@@ -210,7 +210,7 @@ fn snapshot_has_the_ending_of_etcd_and_restores_the_same_keys() {
         let file = cluster.home().join("etcd.db");
         for wrong in [&bytes[..bytes.len() - 1], &[&bytes[..], &[0]].concat()] {
             std::fs::write(&file, wrong).unwrap();
-            let inspected = cluster.kvctl(&["snapshot", "inspect", file.to_str().unwrap()]);
+            let inspected = cluster.kvctl(&["backup", "inspect", file.to_str().unwrap()]);
             assert!(
                 inspected.stderr.contains("bytes after the end"),
                 "{}",

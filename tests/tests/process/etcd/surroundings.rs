@@ -103,7 +103,7 @@ fn learner_stays_one_until_it_is_promoted() {
             "member add {name}={address} --http {name}={http} --bundle secrets/{name}.kvd"
         ))
         .ok();
-    cluster.kvctl_line("log discard n1").ok();
+    cluster.kvctl_line("node discard-log n1").ok();
     cluster.nodes[0].stop();
     cluster.start_all();
     let mut node = NodeProcess::new(

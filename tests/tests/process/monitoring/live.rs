@@ -1,4 +1,4 @@
-//! `kvctl top` and `kvctl status --watch`, in a terminal and in a pipe.
+//! `kvctl top`, in a terminal and in a pipe.
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
@@ -64,7 +64,7 @@ fn top_shows_the_cluster_live_and_restores_the_terminal() {
     terminal.press("q");
     check_restored(terminal);
 
-    let quiet = "status --watch --color never --node n1";
+    let quiet = "top --color never --node n1";
     let mut terminal = Terminal::start(&kvctl_in_shell(&cluster, quiet), 80, 24);
     terminal.wait_for(&["cluster test", "n1 "]);
     let is_plain = |screen: &vt100::Screen| !screen.contents_formatted().contains("\x1b[3");

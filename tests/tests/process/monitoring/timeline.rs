@@ -1,4 +1,4 @@
-//! What `kvctl timeline` and `events` tell of incidents in real clusters.
+//! What `kvctl timeline` tells of incidents in real clusters.
 
 use kvd_tests::{Cluster, eventually};
 
@@ -46,7 +46,7 @@ fn timeline_shows_the_death_of_a_leader_and_what_followed() {
     let data = cluster.nodes[leader].data_dir().display().to_string();
     // Followers record a commit up to a tenth of a second late.
     eventually("the first commit of the new leader", || {
-        let events = cluster.kvctl(&["events", "--node", &new]).ok();
+        let events = cluster.kvctl(&["timeline", "--list", "--node", &new]).ok();
         let elected = events.find("leader, term");
         elected.is_some_and(|at| events[at..].contains("commit"))
     });

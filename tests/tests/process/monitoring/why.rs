@@ -109,7 +109,9 @@ fn failed_transfer_is_not_the_cause_of_a_later_crash() {
         cluster.nodes[target].kill();
         cluster.nodes[target].start();
         cluster.wait_converged();
-        let events = cluster.kvctl(&["events", "--node", &name(old)]).ok();
+        let events = cluster
+            .kvctl(&["timeline", "--list", "--node", &name(old)])
+            .ok();
         events.contains("did not take over") && cluster.leader() == old
     });
     cluster.nodes[old].kill();
@@ -138,7 +140,9 @@ fn slow_disks_that_recovered_are_not_the_cause_of_a_later_crash() {
         cluster.kvctl(&["set", "a", "1", "--timeout", "60s"]).ok();
         slow_down(0);
         cluster.kvctl(&["set", "a", "2", "--timeout", "60s"]).ok();
-        let events = cluster.kvctl(&["events", "--node", &name(old)]).ok();
+        let events = cluster
+            .kvctl(&["timeline", "--list", "--node", &name(old)])
+            .ok();
         events.contains("disk has not answered") && cluster.leader() == old
     });
     let crashed = nodes.remove(old);

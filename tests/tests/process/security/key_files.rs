@@ -77,7 +77,7 @@ fn output_overwrites_no_key_and_no_link() {
     cluster.kvctl_line("cert issue app").ok();
     let key = read(&cluster.home().join("app.key"));
     cluster.kvctl(&["set", "--", "a-key", &key]).ok();
-    for line in ["snapshot save app.key --force", "timeline --svg app.key"] {
+    for line in ["backup save app.key --force", "timeline --svg app.key"] {
         let ran = cluster.kvctl_line(line);
         assert!(
             ran.code != 0 && ran.stderr.contains("private key"),
@@ -86,10 +86,10 @@ fn output_overwrites_no_key_and_no_link() {
         assert_eq!(read(&cluster.home().join("app.key")), key);
     }
     // A key among the values of a backup does not count.
-    cluster.kvctl_line("snapshot save first").ok();
+    cluster.kvctl_line("backup save first").ok();
     let link = cluster.home().join("latest");
     symlink("first", &link).expect("a new link");
-    cluster.kvctl_line("snapshot save latest --force").ok();
+    cluster.kvctl_line("backup save latest --force").ok();
     assert!(link.is_symlink());
 }
 
@@ -107,7 +107,7 @@ fn files_in(dir: &Path) -> Vec<PathBuf> {
 #[test]
 fn drawing_replaces_a_drawing_but_no_file_of_kvd() {
     let mut cluster = Cluster::builder().nodes(1).build();
-    cluster.kvctl_line("snapshot save backup").ok();
+    cluster.kvctl_line("backup save backup").ok();
     cluster.kvctl_line("cert issue app").ok();
     cluster.nodes[0].stop();
     let data = cluster.nodes[0].data_dir().to_owned();
@@ -164,10 +164,9 @@ fn redirected_secrets_are_private() {
         ("backup save --stdout --format etcd".to_owned(), true),
         ("context export own -".to_owned(), true),
         ("member token b.kvd".to_owned(), true),
-        ("token create --bundle b.kvd -ojson".to_owned(), true),
+        ("member token b.kvd -ojson".to_owned(), true),
         (format!("member add c={} --token", address()), true),
         (format!("member replace c d={} --token", address()), true),
-        (format!("token create e={}", address()), true),
         ("cert issue web".to_owned(), false),
         ("member list".to_owned(), false),
     ] {

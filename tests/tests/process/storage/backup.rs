@@ -73,7 +73,7 @@ fn back_up_under_load(dir: &Path) -> Vec<PathBuf> {
             let name = file.display().to_string();
             let node = format!("n{}", at % 3 + 1);
             cluster
-                .kvctl(&["snapshot", "save", &name, "--node", &node])
+                .kvctl(&["backup", "save", &name, "--node", &node])
                 .ok();
             file
         });

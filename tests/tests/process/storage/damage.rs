@@ -251,13 +251,13 @@ fn rot_under_a_running_node_is_found_and_repaired() {
     outcomes.check(&dump(&cluster));
 }
 
-/// `kvctl scrub` reports a damaged log, and that it is repaired when the peers with the entry are
+/// `kvctl check scrub` reports a damaged log, and that it is repaired when the peers with the entry are
 /// back.
 #[test]
 fn scrub_says_what_is_damaged_and_later_that_it_is_repaired() {
     let mut rng = seeded_rng();
     let (mut cluster, outcomes) = loaded(3);
-    let sound = cluster.kvctl(&["scrub"]).ok();
+    let sound = cluster.kvctl(&["check", "scrub"]).ok();
     assert_eq!(sound.matches("\tPASS\t").count(), 3, "{sound}");
     let records = acknowledged_records(&cluster, 0);
     let record = &records[rng.random_range(0..records.len())];
@@ -265,7 +265,9 @@ fn scrub_says_what_is_damaged_and_later_that_it_is_repaired() {
     cluster.nodes[1].kill();
     cluster.nodes[2].kill();
     damage(record, &mut rng);
-    let scrub = cluster.kvctl_at(0, &["scrub", "n1"]).expect_code(1);
+    let scrub = cluster
+        .kvctl_at(0, &["check", "scrub", "n1"])
+        .expect_code(1);
     let text = scrub.text();
     assert!(text.starts_with("n1\tFAIL\t"), "{text}");
     assert!(text.contains("1 damaged"), "{text}");
@@ -275,7 +277,7 @@ fn scrub_says_what_is_damaged_and_later_that_it_is_repaired() {
     }
     wait_repaired(&cluster, 0);
     cluster.wait_converged();
-    let sound = cluster.kvctl(&["scrub"]).ok();
+    let sound = cluster.kvctl(&["check", "scrub"]).ok();
     assert_eq!(sound.matches("\tPASS\t").count(), 3, "{sound}");
     outcomes.check(&dump(&cluster));
 }

@@ -1,4 +1,4 @@
-//! Tests `kvctl log discard`, which replaces the log by a snapshot on request.
+//! Tests `kvctl node discard-log`, which replaces the log by a snapshot on request.
 
 use kvd_tests::Cluster;
 use serde_json::Value;
@@ -46,7 +46,7 @@ fn discarded_log_makes_the_directory_smaller_and_loses_nothing() {
     // Otherwise the snapshot has the old values too, as past revisions.
     cluster.kvctl(&["compact"]).ok();
     let output = cluster
-        .kvctl(&["log", "discard", "--timeout", "60s", "-o", "json"])
+        .kvctl(&["node", "discard-log", "--timeout", "60s", "-o", "json"])
         .json();
     let nodes = output["nodes"].as_array().expect("a list");
     assert_eq!(nodes.len(), 3);
@@ -80,21 +80,21 @@ fn named_nodes_discard_their_log_and_a_dead_one_is_said() {
     let mut cluster = without_snapshots();
     cluster.kvctl(&["set", "color", "red"]).ok();
     cluster.wait_converged();
-    cluster.kvctl(&["log", "discard", "n2"]).ok();
+    cluster.kvctl(&["node", "discard-log", "n2"]).ok();
     let first = |cluster: &Cluster, node: usize| cluster.view(node).expect("it runs").first_index;
     assert!(first(&cluster, 1) > 1);
     assert_eq!((first(&cluster, 0), first(&cluster, 2)), (1, 1));
 
     let dead = (cluster.leader() + 1) % 3;
     cluster.nodes[dead].kill();
-    let ran = cluster.kvctl(&["log", "discard"]).expect_code(1);
+    let ran = cluster.kvctl(&["node", "discard-log"]).expect_code(1);
     let name = format!("n{}", dead + 1);
     for line in ran.text().lines() {
         let state = line.split('\t').nth(1);
         let is_dead = line.starts_with(&name);
         assert_eq!(state == Some("done"), !is_dead, "{}", ran.text());
     }
-    cluster.kvctl(&["log", "discard", "n9"]).expect_code(2);
+    cluster.kvctl(&["node", "discard-log", "n9"]).expect_code(2);
 }
 
 /// The leader still has all entries, because it keeps two snapshots.
@@ -104,7 +104,7 @@ fn only_a_restarted_follower_gets_a_snapshot_that_is_smaller_than_the_log() {
     let mut cluster = Cluster::steady();
     let away = (cluster.leader() + 1) % 3;
     let others = [1, 2].map(|it| cluster.nodes[(away + it) % 3].name.clone());
-    let discard = format!("log discard --timeout 60s {}", others.join(" "));
+    let discard = format!("node discard-log --timeout 60s {}", others.join(" "));
     let value = "v".repeat(512 << 10);
     // Each case has 36 MiB of log. Only the first gets a snapshot: the last state has 38 MiB.
     for (prefix, keys, restarts) in [("a", 4, true), ("a", 4, false), ("b", 72, true)] {

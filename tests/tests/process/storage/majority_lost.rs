@@ -301,7 +301,7 @@ fn directory_with_data_is_not_called_empty_before_its_first_start() {
     let mut recovered = Cluster::start();
     recovered.kvctl(&["set", "k", "v"]).ok();
     recovered
-        .kvctl(&["snapshot", "save", &backup.display().to_string()])
+        .kvctl(&["backup", "save", &backup.display().to_string()])
         .ok();
     recovered.wait_converged();
     for node in &mut recovered.nodes {

@@ -127,7 +127,7 @@ fn writes(script: &str) -> Vec<&str> {
 fn outcomes_after_a_discarded_log_come_from_the_snapshot() {
     let cluster = Cluster::builder().nodes(1).build();
     cluster.kvctl_line("set color red").ok();
-    cluster.kvctl_line("log discard --timeout 60s").ok();
+    cluster.kvctl_line("node discard-log --timeout 60s").ok();
     let from = (cluster.view(0).expect("it runs").commit_index + 1).to_string();
     assert_eq!(txn(&cluster, "if value color = green ; put color black"), 1);
     assert_eq!(txn(&cluster, "if value color = red ; put color blue"), 0);

@@ -8,16 +8,15 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use kvd_api::members::MemberState;
-use kvd_api::protocol::{MemberLine, MemberRequest};
+use kvd_api::protocol::MemberLine;
 use kvd_client::bundle::{Bundle, BundleError, JoinTerms};
 use kvd_client::client::Client;
 use serde_json::Value;
 
 use super::entry::Entry;
-use super::{Changed, awaited, change, expiry, likeness, new_node};
-use crate::cli::{Global, NewNodeArgs, TokenVerb};
+use super::{Changed, awaited, expiry, likeness, new_node};
+use crate::cli::{Global, NewNodeArgs};
 use crate::command::Answer;
-use crate::command::confirm::name_cluster;
 use crate::command::table::table;
 use crate::connect::{Session, contexts_file};
 use crate::document::Document as _;
@@ -34,36 +33,6 @@ pub(super) struct Wanted<'a> {
     pub(super) replaces: Option<String>,
     pub(super) ttl: Duration,
     pub(super) new: &'a NewNodeArgs,
-}
-
-/// `kvctl token`, the older spellings.
-pub(crate) async fn run(
-    verb: TokenVerb,
-    global: &Global,
-    memory: &Memory,
-) -> Result<Answer, Fault> {
-    if let TokenVerb::Create(args) = &verb
-        && let Some(file) = &args.bundle
-    {
-        return of_bundle(file, args.ttl, global, memory).await;
-    }
-    let session = Session::new(global, memory)?;
-    let client = session.client();
-    let answer = match verb {
-        TokenVerb::Create(args) => {
-            let wanted = Wanted {
-                nodes: args.member.as_slice(),
-                replaces: args.replace,
-                ttl: args.ttl,
-                new: &args.new,
-            };
-            create(&wanted, global, &session, &client).await
-        }
-        TokenVerb::List => list(&client).await,
-        TokenVerb::Revoke { node, dry_run } => revoke(node, dry_run, &session, &client).await,
-    };
-    client.close().await;
-    answer
 }
 
 /// Prints an existing bundle as a token, after the cluster has stored its end.
@@ -268,33 +237,6 @@ pub(super) async fn list(client: &Client) -> Result<Answer, Fault> {
         });
     }
     Ok(Answer::done(List(rows)))
-}
-
-async fn revoke(
-    name: String,
-    dry_run: bool,
-    session: &Session,
-    client: &Client,
-) -> Result<Answer, Fault> {
-    if !awaited(client)
-        .await?
-        .iter()
-        .any(|it| it.address.name == name)
-    {
-        return Err(Fault::no(format!("{name} has no unused token"))
-            .with_known("nothing was changed")
-            .with_help("kvctl member list --tokens shows the tokens; kvctl member remove removes a node that has joined"));
-    }
-    if !dry_run {
-        name_cluster(
-            client,
-            &session.printer,
-            &format!("revoking the token of {name}"),
-        )
-        .await?;
-    }
-    let done = format!("the token of {name} is revoked");
-    change(client, vec![MemberRequest::Remove { name }], dry_run, done).await
 }
 
 impl OpenToken {

@@ -132,7 +132,7 @@ fn commands_at_the_same_time_lose_nothing() {
         let mut command = command(&cluster, &file, words);
         command.stdout(Stdio::null()).spawn().expect("it starts")
     };
-    let init = |name: &str| start(&["cluster", "init", name, "n1=127.0.0.1:1", "--dir", name]);
+    let init = |name: &str| start(&["init", name, "n1=127.0.0.1:1", "--dir", name]);
     let read_keys = || start(&["--context", "mine", "ls", "nothing/"]);
     let running = [
         init("many-a"),

@@ -121,7 +121,7 @@ fn commands_whose_output_is_closed_end_without_a_message_with_141() {
         &["member", "list"],
         &["context", "list"],
         &["context", "show"],
-        &["scrub"],
+        &["check", "scrub"],
         &["completions", "bash"],
         &["version"],
     ] {

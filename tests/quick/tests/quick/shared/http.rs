@@ -153,9 +153,8 @@ fn refusals_have_a_line_of_text() {
     }
 }
 
-/// The status of the node also has the field names of the older interface.
 #[test]
-fn the_status_has_the_older_names_too() {
+fn the_status_describes_the_node() {
     let cluster = cluster();
     let answer = get(&cluster, 1, "/status");
     assert_eq!(answer.code, 200);
@@ -181,16 +180,6 @@ fn the_status_has_the_older_names_too() {
         "version",
     ] {
         assert!(status.get(field).is_some(), "no {field} in {status}");
-    }
-    for (older, newer) in [
-        ("state", "role"),
-        ("voted for", "voted_for"),
-        ("commit index", "commit_index"),
-        ("last applied", "last_applied"),
-        ("next index", "next_index"),
-        ("match index", "match_index"),
-    ] {
-        assert_eq!(status.get(older), status.get(newer), "{older}");
     }
     let leaders = (0..3)
         .filter(|&node| get(&cluster, node, "/status").json()["role"] == "leader")

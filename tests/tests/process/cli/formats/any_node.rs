@@ -12,7 +12,7 @@ const FOLLOWER: usize = 2;
 
 /// The changes that the other lines only try.
 const CHANGES: &[&str] = &[
-    "token revoke n9 --yes",
+    "member remove n9 --yes",
     "why",
     "del key",
     "user remove ann --yes",
@@ -32,7 +32,7 @@ const NEED_FILES: &[&str] = &[
     "cert renew",
     "cert issue",
     "cert retire",
-    "token create n9",
+    "member add --token",
 ];
 
 /// They ask no node, or take seconds while other lines go the same way.
@@ -142,8 +142,13 @@ fn run_all(way: Way) -> Vec<Vec<Ran>> {
         })
     };
     let run_line = |(number, line): (usize, &str)| {
-        if line == "token list" {
-            run(&cluster, way, &with_ports("token create n9=127.0.0.1:9")).ok();
+        if line == "member list --tokens" {
+            run(
+                &cluster,
+                way,
+                &with_ports("member add --token n9=127.0.0.1:9"),
+            )
+            .ok();
         }
         let line = complete(&cluster, &with_ports(line), number);
         let is_reading = line

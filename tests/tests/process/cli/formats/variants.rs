@@ -20,13 +20,12 @@ pub(super) const LINES: &[&str] = &[
     "watch deleted --rev FIRST --count 3",
     "watch deleted --rev FIRST --count 3 --prev",
     "txn all-steps",
-    "member list --tokens",
     "debug -",
     "context remove spare-N",
 ];
 
 /// Commands that run until they are stopped.
-const ENDLESS: [&str; 3] = ["elect chief me", "timeline --follow", "status --watch"];
+const ENDLESS: [&str; 2] = ["elect chief me", "timeline --follow"];
 
 /// Runs each line as JSON and as lines of JSON. `take` gets the line, the format and the output.
 pub(super) fn run_all(cluster: &Cluster, take: &mut impl FnMut(&str, &str, &str)) {

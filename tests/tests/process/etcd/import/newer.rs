@@ -19,7 +19,7 @@ fn later_import_takes_etcds_changes_but_undoes_none_of_the_cluster() {
     source.kvctl_line("set shop/0002 theirs").ok();
     // This drops the history, and the records must come from a snapshot.
     import(&target, "--prefix mail/ --drop-history").ok();
-    target.kvctl_line("log discard").ok();
+    target.kvctl_line("node discard-log").ok();
     target.nodes[0].stop();
     target.start_all();
     let before = export(&target);

@@ -59,7 +59,7 @@ fn damaged_backups_are_named_and_nothing_is_made_of_them() {
         fs::write(&file, bytes).expect("the test owns the directory");
         let path = file.display().to_string();
         assert_says(
-            &cluster.kvctl(&["snapshot", "inspect", &path]),
+            &cluster.kvctl(&["backup", "inspect", &path]),
             1,
             &[&path, word],
         );
@@ -88,20 +88,20 @@ fn backup_that_cannot_be_written_leaves_nothing_and_an_old_one_as_it_was() {
     let file = dir.path().join("b").display().to_string();
     let missing = dir.path().join("missing/b").display().to_string();
     assert_says(
-        &cluster.kvctl(&["snapshot", "save", &missing]),
+        &cluster.kvctl(&["backup", "save", &missing]),
         2,
         &[&missing],
     );
     fs::write(&file, "older").expect("the test owns the directory");
-    let save = ["snapshot", "save", &file];
+    let save = ["backup", "save", &file];
     assert_says(&cluster.kvctl(&save), 2, &[&file, "--force"]);
-    let forced = ["snapshot", "save", &file, "--force"];
+    let forced = ["backup", "save", &file, "--force"];
     let full = run_with_small_files(cluster.kvctl_command(&forced), 16);
     assert_says(&full, 70, &[&file, "File too large"]);
     assert_eq!(fs::read(&file).expect("it is there"), b"older");
     assert_eq!(names(dir.path()), ["b"]);
     cluster.kvctl(&forced).ok();
-    cluster.kvctl(&["snapshot", "inspect", &file]).ok();
+    cluster.kvctl(&["backup", "inspect", &file]).ok();
     // Restoring a cluster fails in the same way.
     let into = dir.path().join("restored");
     let into_text = into.display().to_string();
@@ -125,7 +125,7 @@ fn interrupted_backup_leaves_nothing() {
     let dir = scratch();
     let file = dir.path().join("b").display().to_string();
     cluster.nodes[0].pause();
-    let mut command = cluster.kvctl_command(&["snapshot", "save", &file, "--timeout", "60s"]);
+    let mut command = cluster.kvctl_command(&["backup", "save", &file, "--timeout", "60s"]);
     command.stderr(std::process::Stdio::piped());
     let mut child = command.spawn().expect("kvctl starts");
     eventually("a file without its name", || !names(dir.path()).is_empty());
@@ -164,7 +164,7 @@ fn only_administrators_take_backups() {
         cluster.kvctl(&all)
     };
     as_app(&["set", "color", "red"]).ok();
-    let refused = as_app(&["snapshot", "save", "b"]);
+    let refused = as_app(&["backup", "save", "b"]);
     assert_says(&refused, 6, &["client app may not take backups"]);
     assert!(!cluster.home().join("b").exists());
 }

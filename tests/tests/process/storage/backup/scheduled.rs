@@ -44,7 +44,7 @@ fn node_keeps_the_newest_backups_and_runs_the_hook_after_each() {
     let kept = backups(&dir);
     assert!((1..=3).contains(&kept.len()), "{kept:?}");
     let newest = text(kept.last().expect("there is one"));
-    let found = cluster.kvctl(&["snapshot", "inspect", &newest, "-o", "json"]);
+    let found = cluster.kvctl(&["backup", "inspect", &newest, "-o", "json"]);
     assert_eq!(found.json()["keys"], 1);
 }
 

@@ -354,7 +354,7 @@ fn two_survivors_that_were_both_recovered_raise_the_alarm() {
     assert_ne!(set.code, 0, "{set:?}");
 
     type_section(&mut cluster, "Two survivors");
-    let saved = cluster.kvctl(&["snapshot", "inspect", "n2.kvdbackup", "-o", "json"]);
+    let saved = cluster.kvctl(&["backup", "inspect", "n2.kvdbackup", "-o", "json"]);
     assert_eq!(saved.json()["node"], "n2");
     cluster.kvctl(&["get", "first"]).ok();
     cluster.nodes[N1].stop();

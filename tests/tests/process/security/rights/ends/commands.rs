@@ -68,7 +68,7 @@ fn page_and_hints_keep_the_name_and_shut_out_the_leaked_key() {
     follow_hints(&site, &refused);
     site.run("cert renew --file app.pem");
 
-    site.run("log discard");
+    site.run("node discard-log");
     site.cluster.nodes[0].kill();
     site.cluster.nodes[0].start();
     site.run("health --wait 60s");

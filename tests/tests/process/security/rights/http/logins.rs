@@ -128,7 +128,7 @@ fn refusals_tell_nothing_and_secrets_stay_out_of_logs_and_bundles() {
     }
 
     node.wait_logged("login failed");
-    let texts = [node.log(), cluster.kvctl_line("debug bundle -").ok()];
+    let texts = [node.log(), cluster.kvctl_line("debug -").ok()];
     assert!(texts[1].contains("n1"));
     for secret in [PASSWORD, GUESS, &token[token.len() - 40..token.len() - 1]] {
         assert!(texts.iter().all(|text| !text.contains(secret)), "{secret}");

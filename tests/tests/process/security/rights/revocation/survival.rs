@@ -63,7 +63,7 @@ fn rights_survive_a_snapshot_its_transfer_and_a_recovery() {
     cluster.nodes[2].stop();
     let numbered = set_up(&cluster);
     let discarded = cluster
-        .kvctl_line("log discard --timeout 60s")
+        .kvctl_line("node discard-log --timeout 60s")
         .expect_code(1);
     assert_eq!(
         discarded.text().matches("\tdone\t").count(),
