@@ -237,10 +237,13 @@ impl Credentials {
     ///
     /// # Errors
     ///
-    /// If the file cannot be read.
+    /// If the file or one of its entries cannot be read.
     pub fn with_deny_file(self, file: &Path) -> Result<Credentials, CredentialError> {
         match read(file) {
-            Ok(text) => Ok(self.with_deny_list(DenyList::parse(&pem::text(&text)))),
+            Ok(bytes) => {
+                let text = DenyList::text_of(&bytes).map_err(|error| file_error(file, &error))?;
+                Ok(self.with_deny_list(DenyList::parse(&text)))
+            }
             Err(CredentialError::Missing { .. }) => Ok(self),
             Err(error) => Err(error),
         }
@@ -404,7 +407,7 @@ pub(crate) fn signing_key(
     key: &PrivateKeyDer<'_>,
 ) -> Result<Arc<dyn rustls::sign::SigningKey>, CredentialError> {
     let loaded = provider().key_provider.load_private_key(key.clone_key());
-    loaded.map_err(|_| malformed("key", KEY_KINDS))
+    loaded.map_err(|_| malformed("key", format!("{KEY_KINDS}, and not in PKCS#12")))
 }
 
 pub(crate) fn check_key(
@@ -519,6 +522,21 @@ impl DenyList {
         }
     }
 
+    /// The text of a deny file, unless an entry is garbled and so would refuse nobody.
+    #[doc(hidden)]
+    pub fn text_of(file: &[u8]) -> io::Result<String> {
+        let decoded = crate::text::decode(file);
+        let text = decoded.without_marks();
+        // UTF-8 that was appended to UTF-16 reads as letters of other scripts.
+        let is_garbled =
+            |entry: &str| entry.contains('\u{fffd}') || decoded.is_utf16 && !entry.is_ascii();
+        if text.contains('\0') || DenyList::parse(&text).entries().any(is_garbled) {
+            let why = "it has an entry that is not UTF-8; save all of it as UTF-8";
+            return Err(io::Error::new(io::ErrorKind::InvalidData, why));
+        }
+        Ok(text)
+    }
+
     /// Number of entries in the list.
     #[must_use]
     pub fn len(&self) -> usize {
@@ -575,12 +593,7 @@ pub(crate) fn has_serial(certificate: &CertificateDer<'_>, text: &str) -> bool {
 /// A serial number without leading zeros: the leading 00 of a positive DER integer is often left
 /// out in print.
 pub(crate) fn hex(serial: &[u8]) -> String {
-    use std::fmt::Write as _;
-    let mut out = String::with_capacity(serial.len() * 2);
-    for byte in serial {
-        write!(out, "{byte:02x}").expect("a String takes everything");
-    }
-    out.trim_start_matches('0').to_owned()
+    hex::encode(serial).trim_start_matches('0').to_owned()
 }
 
 pub(crate) fn normal_serial(line: &str) -> String {

@@ -106,6 +106,8 @@ mod seen;
 mod snapshot_stream;
 mod socket;
 mod tcp;
+#[doc(hidden)]
+pub mod text;
 mod tls;
 mod trust;
 mod verifier;

@@ -13,7 +13,8 @@ use std::{fs, io};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use rustls_pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
 
-use self::sections::checked_sections;
+use self::sections::{BEGIN, checked_sections};
+use crate::text::decode;
 
 /// How a PEM file begins in a Secret of Kubernetes.
 const BEGIN_IN_BASE64: &str = "LS0tLS1CRUdJTi";
@@ -25,28 +26,30 @@ pub enum PemError {
     /// The file has nothing of the wanted kind.
     #[error("no {0} in PEM or DER form")]
     Missing(&'static str),
-    /// A whole block stands on one line.
-    #[error("a PEM block has lost its newlines; save it with real line breaks")]
-    LostNewlines,
     /// A block lacks its first or its last line.
-    #[error("a PEM block is cut off, or its BEGIN or END line is damaged")]
+    #[error("a PEM block is cut off, has lost its newlines, or has a damaged BEGIN or END line")]
     Cut,
     /// A block is not what its first line says.
     #[error(
         "PEM block {0} is damaged, or is not what its BEGIN line says; openssl can write it anew"
     )]
     Damaged(usize),
-    /// The file is neither text nor DER.
-    #[error("it has DER that is cut off or stands beside text, or other binary data")]
+    /// The file is neither text nor DER of known kinds.
+    #[error(
+        "it has DER that is cut off, encrypted or beside text, or other binary data such as PKCS#7; openssl can write it as PEM"
+    )]
     Binary,
+    /// A block is in another encoding than the start of the file.
+    #[error("it mixes encodings, or is UTF-16 without a byte order mark; save all of it as UTF-8")]
+    Encoding,
     /// A key needs a password.
     #[error("the key is encrypted; openssl pkey writes it without a password")]
     Encrypted,
-    /// The file has a container, which may have blocks of the wanted kind.
+    /// A block cannot be read, and may have something of the wanted kind.
     #[error(
-        "it has PKCS#7 or PKCS#12; unpack it with openssl pkcs7 -print_certs or openssl pkcs12 -noenc"
+        "PEM block {0} is no plain certificate, key or revocation list; convert it with openssl x509, crl or pkcs7 -print_certs"
     )]
-    Container,
+    Unknown(usize),
 }
 
 /// What a block has.
@@ -55,16 +58,14 @@ pub(crate) enum Kind {
     Certificate,
     Key,
     RevocationList,
-    Container,
     Other,
 }
 
 impl Kind {
     fn of(label: &str) -> Kind {
         match label {
-            "CERTIFICATE" | "X509 CERTIFICATE" | "TRUSTED CERTIFICATE" => Kind::Certificate,
-            "X509 CRL" | "CRL" => Kind::RevocationList,
-            "PKCS7" | "PKCS12" | "CMS" => Kind::Container,
+            "CERTIFICATE" => Kind::Certificate,
+            "X509 CRL" => Kind::RevocationList,
             _ if label.ends_with("PRIVATE KEY") => Kind::Key,
             _ => Kind::Other,
         }
@@ -75,7 +76,7 @@ impl Kind {
 ///
 /// # Errors
 ///
-/// If the file has no certificate, is damaged, or has PKCS#7 or PKCS#12.
+/// If the file has no certificate, is damaged, or has a block of an unknown kind.
 pub fn certificates(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, PemError> {
     all_of(file, Kind::Certificate, "certificate")
 }
@@ -93,7 +94,7 @@ pub fn chain(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, PemError> {
 ///
 /// # Errors
 ///
-/// If the file has no key, is damaged, or has an encrypted key, PKCS#7 or PKCS#12.
+/// If the file has no key, is damaged, or has an encrypted key or a block of an unknown kind.
 pub fn keys(file: &[u8]) -> Result<Vec<PrivateKeyDer<'static>>, PemError> {
     all_of(file, Kind::Key, "private key")
 }
@@ -102,7 +103,7 @@ pub fn keys(file: &[u8]) -> Result<Vec<PrivateKeyDer<'static>>, PemError> {
 ///
 /// # Errors
 ///
-/// If the file has no list, is damaged, or has PKCS#7 or PKCS#12.
+/// If the file has no list, is damaged, or has a block of an unknown kind.
 pub fn revocation_lists(
     file: &[u8],
 ) -> Result<Vec<CertificateRevocationListDer<'static>>, PemError> {
@@ -114,16 +115,14 @@ fn all_of<T: TryFrom<Vec<u8>>>(
     wanted: Kind,
     name: &'static str,
 ) -> Result<Vec<T>, PemError> {
-    let (text, mut all) = (text(file), Vec::new());
+    let text = text(file)?;
+    let mut all = Vec::new();
     for (number, section) in (1..).zip(checked_sections(&text)?) {
         let der = section.der().unwrap_or_default();
         let kinds = [
             section.kind(),
             der::label(&der).map_or(Kind::Other, Kind::of),
         ];
-        if kinds.contains(&Kind::Container) {
-            return Err(PemError::Container);
-        }
         if !kinds.contains(&wanted) {
             continue;
         }
@@ -139,19 +138,29 @@ fn all_of<T: TryFrom<Vec<u8>>>(
     Ok(all)
 }
 
-/// A file as text: DER becomes PEM, and BOMs go. Of UTF-16, only the characters of ASCII are sure
-/// to stay.
-#[must_use]
-pub fn text(file: &[u8]) -> String {
-    der::to_pem(file).unwrap_or_else(|| {
-        // A real decoder would turn a block in UTF-8 that was appended to UTF-16 into a comment.
-        let narrow = Vec::from_iter(
-            file.iter()
-                .copied()
-                .filter(|byte| !matches!(byte, 0 | 0xfe | 0xff)),
-        );
-        String::from_utf8_lossy(&narrow).replace('\u{feff}', "")
-    })
+/// A file as text. One without a block is taken as DER, and becomes PEM.
+///
+/// # Errors
+///
+/// If the text would lack a block or a value in DER that the file has.
+pub fn text(file: &[u8]) -> Result<String, PemError> {
+    // Invalid bytes do no harm around the blocks, and make a block itself unreadable.
+    let text = decode(file).without_marks();
+    let begins = text.matches(BEGIN).count();
+    if begins == 0
+        && let Some(pem) = der::to_pem(file)
+    {
+        return Ok(pem);
+    }
+    if file.contains(&der::INTEGER) || file.contains(&der::OID) {
+        return Err(PemError::Binary);
+    }
+    // Without zero bytes, a BEGIN line is the same in UTF-8 and in both orders of UTF-16.
+    let raw = String::from_utf8_lossy(file).replace('\0', "");
+    if raw.matches(BEGIN).count() > begins {
+        return Err(PemError::Encoding);
+    }
+    Ok(text)
 }
 
 /// Reads a file as [`text`].
@@ -160,8 +169,9 @@ pub fn text(file: &[u8]) -> String {
 ///
 /// If it cannot be read, or has a part of a block.
 pub fn read_to_string(file: impl AsRef<Path>) -> io::Result<String> {
-    let text = text(&fs::read(file)?);
-    checked_sections(&text).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+    let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
+    let text = text(&fs::read(file)?).map_err(invalid)?;
+    checked_sections(&text).map_err(invalid)?;
     Ok(text)
 }
 

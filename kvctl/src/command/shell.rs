@@ -38,8 +38,9 @@ pub(super) fn run(printer: &Printer) -> Result<Answer, Fault> {
 fn script(options: &Inherited) -> Result<(), Fault> {
     for (line, number) in io::stdin().lines().zip(1..) {
         let line = line.map_err(|error| Fault::usage(format!("line {number}: {error}")))?;
+        let line = raft_net::text::decode(line.as_bytes()).text;
         // A command must not read the following lines as its value.
-        let ran = run_line(line.trim_start_matches('\u{feff}'), options, Stdio::null());
+        let ran = run_line(&line, options, Stdio::null());
         match ran.map_err(|fault| {
             fault
                 .with_line(number)

@@ -5,6 +5,8 @@ use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 
+use raft_net::pem::{self, PemError};
+
 /// Links that are followed in a row; the limit of Linux.
 const LINKS_MAX: usize = 40;
 
@@ -93,19 +95,20 @@ pub fn check_keys_stay(file: &Path, content: &[u8]) -> io::Result<()> {
     let mut begin = File::open(file)?.take(KEY_FILE_BYTES_MAX);
     begin.read_to_end(&mut present)?;
     let keys = |bytes| {
-        // A damaged key counts too.
-        raft_net::pem::text(bytes)
+        // A damaged key counts too, also in a file that mixes encodings.
+        pem::text(bytes)
+            .unwrap_or_else(|_| String::from_utf8_lossy(bytes).replace('\0', ""))
             .matches("PRIVATE KEY-----")
             .count()
     };
     // A backup may have keys among its values, but it is not a text.
-    let is_binary = present.contains(&0) && raft_net::pem::keys(&present).is_err();
-    match is_binary || keys(&present) <= keys(content) {
-        true => Ok(()),
-        false => Err(io::Error::other(
-            "it holds a private key, which is never overwritten",
-        )),
+    let is_binary = present.contains(&0) && pem::text(&present) == Err(PemError::Binary);
+    if is_binary || keys(&present) <= keys(content) {
+        return Ok(());
     }
+    Err(io::Error::other(
+        "it holds a private key, which is never overwritten",
+    ))
 }
 
 /// The regular file that a name stands for, behind all symbolic links. It need not exist.

@@ -36,7 +36,8 @@ pub fn store_certificate(file: &Path, certificate: &str) -> Result<(), FileError
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         read => read.map_err(in_file(file))?,
     };
-    let replaced = replace_certificate(&raft_net::pem::text(&present), certificate);
+    let present = raft_net::pem::text(&present).map_err(io::Error::other);
+    let replaced = replace_certificate(&present.map_err(in_file(file))?, certificate);
     let text = replaced.as_deref().unwrap_or(certificate);
     durable_file::update(file, text.as_bytes(), 0o644).map_err(in_file(file))
 }

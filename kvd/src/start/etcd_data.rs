@@ -118,8 +118,5 @@ fn digest(store: &Store) -> String {
     FirstState(store.clone())
         .blocks(0, &[])
         .for_each(|block| digest.update(&block));
-    digest.finish().as_ref()[..16]
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
+    hex::encode(&digest.finish().as_ref()[..16])
 }

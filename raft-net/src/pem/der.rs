@@ -1,8 +1,9 @@
-//! Tells the kinds of DER apart, which has no labels.
+//! Gives labels to values in DER, by the library that can read them.
 
 use rustls_pki_types::PrivateKeyDer;
 use x509_parser::asn1_rs::{Any, FromDer as _};
 
+/// Every certificate, key and list has one of these two tags, and no text has such a byte.
 pub(super) const INTEGER: u8 = 0x02;
 pub(super) const OID: u8 = 0x06;
 const SEQUENCE: u8 = 0x30;
@@ -28,21 +29,19 @@ pub(crate) fn fields(der: &[u8]) -> Option<Vec<&[u8]>> {
 
 /// The label that a value has in PEM.
 pub(super) fn label(der: &[u8]) -> Option<&'static str> {
-    const OCTET_STRING: u8 = 0x04;
-    match fields(der)?[..] {
-        [[OID, ..], ..] => Some("PKCS7"),
-        [[INTEGER, 1, 3], ..] => Some("PKCS12"),
-        [[SEQUENCE, ..], [OCTET_STRING, ..]] => Some("ENCRYPTED PRIVATE KEY"),
-        _ if is_certificate(der) => Some("CERTIFICATE"),
-        _ if x509_parser::parse_x509_crl(der).is_ok() => Some("X509 CRL"),
-        // The parameters of a curve begin like a key.
-        [[INTEGER, ..], [SEQUENCE, ..], [SEQUENCE, ..], ..] => None,
-        _ => match PrivateKeyDer::try_from(der) {
-            Ok(PrivateKeyDer::Pkcs1(_)) => Some("RSA PRIVATE KEY"),
-            Ok(PrivateKeyDer::Sec1(_)) => Some("EC PRIVATE KEY"),
-            Ok(_) => Some("PRIVATE KEY"),
-            Err(_) => None,
-        },
+    // The libraries do not all notice that a value is cut off, or that another follows it.
+    fields(der)?;
+    if is_certificate(der) {
+        return Some("CERTIFICATE");
+    }
+    if x509_parser::parse_x509_crl(der).is_ok() {
+        return Some("X509 CRL");
+    }
+    match PrivateKeyDer::try_from(der) {
+        Ok(PrivateKeyDer::Pkcs1(_)) => Some("RSA PRIVATE KEY"),
+        Ok(PrivateKeyDer::Sec1(_)) => Some("EC PRIVATE KEY"),
+        Ok(_) => Some("PRIVATE KEY"),
+        Err(_) => None,
     }
 }
 
@@ -54,7 +53,6 @@ fn is_certificate(der: &[u8]) -> bool {
 
 /// A file in PEM, if it has nothing but known values in DER.
 pub(super) fn to_pem(file: &[u8]) -> Option<String> {
-    file.first().filter(|first| **first == SEQUENCE)?;
     let block = |der| Some(super::encode(label(der)?, der));
     values(file)?.into_iter().map(block).collect()
 }

@@ -1,13 +1,12 @@
-//! Finds the blocks in a PEM text.
+//! Finds where the blocks of a PEM text are, so that each can be read or replaced alone.
 
 use std::ops::Range;
 
-use base64::prelude::{BASE64_STANDARD, Engine as _};
+use rustls_pki_types::pem::{PemObject as _, SectionKind};
 
-use super::der::{INTEGER, OID};
 use super::{Kind, PemError};
 
-const BEGIN: &str = "-----BEGIN ";
+pub(super) const BEGIN: &str = "-----BEGIN ";
 const END: &str = "-----END ";
 const DASHES: &str = "-----";
 const NEWLINES: [char; 2] = ['\n', '\r'];
@@ -17,7 +16,7 @@ pub(crate) struct Section<'a> {
     /// Its bytes, without the end of its last line.
     pub(crate) range: Range<usize>,
     label: &'a str,
-    body: &'a str,
+    text: &'a str,
 }
 
 impl Section<'_> {
@@ -32,21 +31,30 @@ impl Section<'_> {
         let range = start..text.len() - rest.len();
         let is_block =
             body.contains(NEWLINES) && !is_comment(text[..start].rsplit(NEWLINES).next()?);
-        is_block.then_some(Section { range, label, body })
+        let text = &text[range.clone()];
+        is_block.then_some(Section { range, label, text })
     }
 
     pub(crate) fn kind(&self) -> Kind {
         Kind::of(self.label)
     }
 
+    /// The library's errors are dropped, because they quote the file.
     pub(crate) fn der(&self) -> Option<Vec<u8>> {
-        BASE64_STANDARD
-            .decode(String::from_iter(self.body.split_whitespace()))
-            .ok()
+        let plain = without_comments(self.text);
+        let (_, der) = <(SectionKind, Vec<u8>)>::from_pem_slice(plain.as_bytes()).ok()?;
+        Some(der)
     }
 
     pub(super) fn is_encrypted(&self) -> bool {
-        self.label.starts_with("ENCRYPTED") || self.body.contains("4,ENCRYPTED")
+        self.label.starts_with("ENCRYPTED") || self.text.contains("4,ENCRYPTED")
+    }
+
+    /// `openssl ecparam` writes parameters before its key, which the library does not know.
+    fn is_known(&self) -> bool {
+        SectionKind::try_from(self.label.as_bytes()).is_ok()
+            || self.kind() == Kind::Key
+            || self.label.ends_with(" PARAMETERS")
     }
 }
 
@@ -60,52 +68,30 @@ pub(crate) fn sections(text: &str) -> impl Iterator<Item = Section<'_>> {
     })
 }
 
-/// The blocks, if the text around them has no trace of another one.
+/// The blocks, if there are as many as BEGIN and END lines, and all are of known kinds.
 pub(crate) fn checked_sections(text: &str) -> Result<Vec<Section<'_>>, PemError> {
-    let (all, mut end) = (Vec::from_iter(sections(text)), 0);
-    for section in &all {
-        check_gap(&text[end..section.range.start])?;
-        end = section.range.end;
+    let all: Vec<_> = sections(text).collect();
+    // A line counts too if it has lost dashes, or a word processor has joined them.
+    let plain = without_comments(text).replace(['–', '—'], "--");
+    if ["--BEGIN ", "--END "].map(|mark| plain.matches(mark).count()) != [all.len(); 2] {
+        return Err(PemError::Cut);
     }
-    check_gap(&text[end..]).map(|()| all)
+    match all.iter().position(|section| !section.is_known()) {
+        Some(at) => Err(PemError::Unknown(at + 1)),
+        None => Ok(all),
+    }
 }
 
-fn check_gap(gap: &str) -> Result<(), PemError> {
-    if gap.contains([INTEGER, OID].map(char::from)) {
-        return Err(PemError::Binary);
-    }
-    for line in gap.split(NEWLINES) {
-        // A comment that has lost its newline swallows the block behind it.
-        if line.contains(BEGIN) && line.contains(END) && base64_in(line).next().is_some() {
-            return Err(PemError::LostNewlines);
-        }
-        if !is_comment(line) && is_part_of_a_block(line) {
-            return Err(PemError::Cut);
-        }
-    }
-    Ok(())
-}
-
-/// The runs of base64 that are about as long as a line of a block.
-fn base64_in(line: &str) -> impl Iterator<Item = &str> {
-    let runs = line.split(|it: char| !it.is_ascii_alphanumeric() && !"+/".contains(it));
-    runs.filter(|run| run.len() >= 60)
+/// Also removes the indentation.
+fn without_comments(text: &str) -> String {
+    text.split(NEWLINES)
+        .filter(|line| !is_comment(line))
+        .flat_map(|line| [line.trim_start(), "\n"])
+        .collect()
 }
 
 fn is_comment(line: &str) -> bool {
     line.trim_start().starts_with('#')
-}
-
-/// Word processors replace the dashes, so the first line of base64 counts too: that of a long value
-/// in DER, or of a whole PEM file.
-fn is_part_of_a_block(line: &str) -> bool {
-    let has_any = |words: &[&str]| words.iter().any(|it| line.contains(it));
-    has_any(&["--BEGIN", "--END"]) && has_any(&["CERTIFICATE-", "KEY-", "CRL-"])
-        || line
-            .split_once(BEGIN)
-            .is_some_and(|(_, rest)| !rest.contains(DASHES))
-        || base64_in(line)
-            .any(|run| run.starts_with("MI") || run.starts_with(super::BEGIN_IN_BASE64))
 }
 
 /// The certificates or keys of a PEM text. Each block has the comments before it, and ends with a

@@ -14,7 +14,7 @@ use super::{
     read_certificate,
 };
 use crate::access::check_permissions;
-use crate::credentials::{hex, read};
+use crate::credentials::read;
 use crate::{Access, CertificateDer, ClusterId, CredentialError, Credentials, Identity};
 
 const CHARACTERS_MIN: usize = 32;
@@ -38,7 +38,7 @@ impl SharedSecret {
     /// The text of a file with a new secret.
     #[must_use]
     pub fn generate() -> String {
-        format!("{:0>64}\n", hex(&rand::random::<[u8; 32]>()))
+        hex::encode(rand::random::<[u8; 32]>()) + "\n"
     }
 
     /// Reads the file, to sign for a cluster. The keys do not depend on the cluster.
@@ -66,7 +66,8 @@ impl SharedSecret {
     /// As [`SharedSecret::load`], from the content of the file.
     #[doc(hidden)]
     pub fn parse(text: &[u8], cluster: ClusterId) -> Result<SharedSecret, String> {
-        let text = crate::pem::text(text);
+        // `check` refuses what takes the place of invalid bytes.
+        let text = crate::text::decode(text).without_marks();
         let lines = text.lines().map(str::trim);
         let secrets: Vec<&str> = lines.filter(|line| !line.is_empty()).collect();
         if !(1..=2).contains(&secrets.len()) {
@@ -207,6 +208,14 @@ mod tests {
             let secret = SharedSecret::parse(text.as_bytes(), ClusterId(1)).unwrap();
             let facts = CertificateFacts::of_pem(secret.ca_pem().as_bytes()).unwrap();
             assert_eq!(facts[0].name, "kvd secret 4a20baeb");
+        }
+    }
+
+    #[test]
+    fn secret_with_an_invalid_byte_is_refused() {
+        for byte in [0, 0xe4, 0xff] {
+            let file = [SECRET.as_bytes(), &[byte]].concat();
+            assert!(SharedSecret::parse(&file, ClusterId(1)).is_err(), "{byte}");
         }
     }
 

@@ -78,6 +78,32 @@ fn directory_is_loaded_with_its_deny_list() {
 }
 
 #[test]
+fn deny_file_gives_all_its_entries_or_is_refused() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let credentials = authority().node_credentials(1).unwrap();
+    let entries = |bytes: &[u8]| {
+        fs::write(&file, bytes).unwrap();
+        let loaded = credentials.clone().with_deny_file(file.path()).ok()?;
+        Some(loaded.deny_list().entries().collect::<Vec<_>>().join(" "))
+    };
+    for whole in [
+        &b"\xef\xbb\xbfa\n\xef\xbb\xbfb\n"[..],
+        b"a # B\xfcro\nb\n",
+        b"\xff\xfea\0\n\0b\0",
+    ] {
+        assert_eq!(entries(whole).as_deref(), Some("a b"), "{whole:?}");
+    }
+    for garbled in [
+        &b"\xff\xfea\0\n\0b\n"[..],
+        b"a\n\xff\xfeb\0",
+        b"a\0\n\0",
+        b"B\xfcro\n",
+    ] {
+        assert_eq!(entries(garbled), None, "{garbled:?}");
+    }
+}
+
+#[test]
 fn key_that_others_can_read_is_refused() {
     let authority = authority();
     let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();

@@ -86,13 +86,14 @@ const HABITS: [fn(&str) -> String; 7] = [
     |it| format!("\u{feff}{it}"),
 ];
 
-const ACCIDENTS: [fn(&str) -> String; 9] = [
+const ACCIDENTS: [fn(&str) -> String; 10] = [
     |it| it.replace('\n', " "),
     |it| it.replace('\n', "\\n"),
     |it| it.replace('\n', ""),
     |it| it.replacen('\n', "", 1),
     |it| it.replacen("-----\n", "", 1),
     |it| it.replace("-----", "----"),
+    |text| text.replace("-----", "—–"),
     |it| {
         it.replace("BEGIN ", "BEGIN OLD ")
             .replace("END ", "END OLD ")
@@ -101,25 +102,33 @@ const ACCIDENTS: [fn(&str) -> String; 9] = [
     |it| format!("# no newline{it}"),
 ];
 
-fn saved(text: &str, rng: &mut StdRng) -> Vec<u8> {
+/// UTF-8, and both orders of UTF-16 with their marks.
+const ENCODINGS: [fn(&str) -> Vec<u8>; 3] = [
+    |text| text.into(),
+    |text| utf16(text, u16::to_le_bytes),
+    |text| utf16(text, u16::to_be_bytes),
+];
+
+fn utf16(text: &str, to_bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
+    let marked = format!("\u{feff}{text}");
+    marked.encode_utf16().flat_map(to_bytes).collect()
+}
+
+fn saved(text: &str, encode: fn(&str) -> Vec<u8>, rng: &mut StdRng) -> Vec<u8> {
     let habits = HABITS.iter().filter(|_| rng.random_bool(0.3));
-    let text = habits.fold(text.to_owned(), |text, habit| habit(&text));
-    match rng.random_range(0..5) {
-        0 => text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
-        1 => text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
-        _ => text.into_bytes(),
-    }
+    encode(&habits.fold(text.to_owned(), |text, habit| habit(&text)))
 }
 
 /// A cut leaves at least the first or the last line, or the header of DER.
-fn damaged(block: &Block, rng: &mut StdRng) -> Vec<u8> {
+fn damaged(block: &Block, encode: fn(&str) -> Vec<u8>, rng: &mut StdRng) -> Vec<u8> {
     let (pem, der) = (&block.pem, &block.der);
-    match rng.random_range(0..6) {
+    match rng.random_range(0..7) {
         0 => der.clone(),
         1 => der[..rng.random_range(16..der.len())].to_vec(),
-        2 => saved(&pem[..rng.random_range(30..pem.len())], rng),
-        3 => saved(&pem[rng.random_range(0..pem.len() - 30)..], rng),
-        _ => saved(&ACCIDENTS.choose(rng).unwrap()(pem), rng),
+        2 => saved(&pem[..rng.random_range(30..pem.len())], encode, rng),
+        3 => saved(&pem[rng.random_range(0..pem.len() - 30)..], encode, rng),
+        4 => saved(pem, *ENCODINGS.choose(rng).unwrap(), rng),
+        _ => saved(&ACCIDENTS.choose(rng).unwrap()(pem), encode, rng),
     }
 }
 
@@ -168,10 +177,11 @@ fn file_gives_all_its_blocks_or_is_refused() {
         let (rng, mut order) = (&mut StdRng::seed_from_u64(seed), Vec::from_iter(&blocks));
         order.shuffle(rng);
         let victim = (seed % 4 != 0).then(|| rng.random_range(0..order.len()));
+        let encode = *ENCODINGS.choose(rng).unwrap();
         let parts = order.iter().enumerate().map(|(at, block)| match victim {
-            Some(victim) if victim == at => damaged(block, rng),
+            Some(victim) if victim == at => damaged(block, encode, rng),
             _ if seed % 7 == 0 => block.der.clone(),
-            _ => saved(&block.pem, rng),
+            _ => saved(&block.pem, encode, rng),
         });
         let file = Vec::from_iter(parts.flatten());
 
@@ -222,12 +232,48 @@ fn file_that_ends_within_a_block_is_refused() {
 }
 
 #[test]
+fn block_in_another_encoding_is_refused() {
+    let list = blocks().remove(5).pem;
+    for (first, second) in [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)] {
+        let file = [ENCODINGS[first](&list), ENCODINGS[second](&list)].concat();
+        assert_eq!(read(Kind::List, &file), Err(PemError::Encoding));
+    }
+    let unmarked = &ENCODINGS[1](&list)[2..];
+    assert_eq!(read(Kind::List, unmarked), Err(PemError::Encoding));
+}
+
+#[test]
+fn invalid_bytes_may_stand_around_a_block_but_not_in_it() {
+    let Block { der, pem, .. } = blocks().remove(3);
+    let with_umlaut_at = |at| [&pem.as_bytes()[..at], b"\xfc\n", &pem.as_bytes()[at..]].concat();
+    assert_eq!(read(Kind::Key, &with_umlaut_at(0)), Ok(vec![der]));
+    assert_eq!(
+        read(Kind::Key, &with_umlaut_at(40)),
+        Err(PemError::Damaged(1))
+    );
+}
+
+#[test]
+fn only_blocks_that_hide_no_certificate_are_passed_over() {
+    let Block { der, pem, .. } = blocks().remove(0);
+    let beside = |label| {
+        let file = format!("{pem}-----BEGIN {label}-----\nAAAA\n-----END {label}-----\n");
+        read(Kind::Certificate, file.as_bytes())
+    };
+    for label in ["EC PARAMETERS", "ENCRYPTED PRIVATE KEY", "PUBLIC KEY"] {
+        assert_eq!(beside(label), Ok(vec![der.clone()]), "{label}");
+    }
+    for label in ["PKCS7", "TRUSTED CERTIFICATE"] {
+        assert_eq!(beside(label), Err(PemError::Unknown(2)), "{label}");
+    }
+}
+
+#[test]
 fn block_in_comments_does_not_count() {
     let blocks = blocks();
     let comments = String::from_iter(blocks[1].pem.lines().flat_map(|line| ["# ", line, "\n"]));
-    let comments = comments
-        + "# paste between -----BEGIN CERTIFICATE----- and -----END CERTIFICATE-----\n\
-           -----BEGIN COMPANY ROOTS-----\n";
+    let comments =
+        comments + "# paste between -----BEGIN CERTIFICATE----- and -----END CERTIFICATE-----\n";
     let found = read(Kind::Certificate, (comments + &blocks[2].pem).as_bytes());
     assert_eq!(found.unwrap(), [blocks[2].der.clone()]);
 }

@@ -8,7 +8,6 @@
 
 mod for_etcd;
 
-use std::fmt::Write as _;
 use std::num::NonZeroU32;
 
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
@@ -113,9 +112,9 @@ impl PasswordHash {
         done.expect("the text is short");
         Ok(format!(
             "{}.{}{}",
-            hex(user.as_bytes()),
-            hex(&nonce),
-            hex(&sealed)
+            hex::encode(user),
+            hex::encode(nonce),
+            hex::encode(&sealed)
         ))
     }
 
@@ -198,22 +197,11 @@ fn random<const N: usize>() -> Result<[u8; N], PasswordError> {
         .map_err(|_| PasswordError::NoRandomness)
 }
 
-fn hex(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(2 * bytes.len());
-    for byte in bytes {
-        write!(text, "{byte:02x}").expect("a String takes everything");
-    }
-    text
-}
-
 fn unhex(text: &str, bytes_max: usize) -> Option<Vec<u8>> {
-    let (pairs, rest) = text.as_bytes().as_chunks::<2>();
-    if !rest.is_empty() || pairs.len() > bytes_max {
+    if text.len() > 2 * bytes_max {
         return None;
     }
-    let digit = |byte: u8| u8::try_from(char::from(byte).to_digit(16)?).ok();
-    let byte = |[high, low]: &[u8; 2]| Some(digit(*high)? << 4 | digit(*low)?);
-    pairs.iter().map(byte).collect()
+    hex::decode(text).ok()
 }
 
 #[cfg(test)]

@@ -85,7 +85,8 @@ impl ExportedContext {
     /// # Errors
     /// The text is not an exported context, or the context is newer, damaged or invalid.
     pub fn decode(text: &str) -> Result<ExportedContext, ExportedContextError> {
-        let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
+        let decoded = raft_net::text::decode(text.as_bytes());
+        let text = decoded.text.replace("\r\n", "\n");
         let body = unseal(&text, MAGIC, VERSION).map_err(|error| match error {
             SealError::Foreign => ExportedContextError::Foreign,
             SealError::Newer(found) => ExportedContextError::Newer { found },

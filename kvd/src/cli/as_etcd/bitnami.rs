@@ -94,10 +94,12 @@ impl Image {
                 given.warn(format!("--{name} is {text}, as in Bitnami's image"));
             }
         }
-        let is_odd = |letter: char| letter.is_whitespace() || letter == '\u{feff}';
-        if variable(PASSWORD_FILE)?.is_some()
-            && self.password.iter().any(|text| text.contains(is_odd))
-        {
+        // The image makes the mark a part of the password, so dropping it would change that.
+        let is_odd = |text: &str| {
+            text.contains(char::is_whitespace)
+                || raft_net::text::decode(text.as_bytes()).text != text
+        };
+        if variable(PASSWORD_FILE)?.is_some() && self.password.as_deref().is_some_and(is_odd) {
             let what = format!(
                 "the password in {PASSWORD_FILE} is not one word, or has a byte order mark"
             );
@@ -123,7 +125,7 @@ pub(super) fn switch_file_without_effect() -> Result<Option<Failure>, Failure> {
         return Ok(None);
     }
     let what = format!("{NO_PASSWORD}_FILE does not say yes, and root has no password");
-    let help = "save the file as UTF-8, without a byte order mark, spaces or a carriage return";
+    let help = "write only the word yes into the file, with no byte order mark or carriage return";
     Ok(Some(refusal(what).with_help(help)))
 }
 

@@ -24,24 +24,15 @@ pub(super) fn parse(file: &[u8]) -> Result<Yaml, String> {
     if file.len() > BYTES_MAX {
         return Err("it is larger than 1 MiB".to_owned());
     }
-    let text = decode(file)?;
-    let lines = text.trim_start_matches('\u{feff}').split_inclusive('\n');
-    let text = String::from_iter(lines.map(with_space_after_key));
+    let decoded = raft_net::text::decode(file);
+    if decoded.is_damaged {
+        return Err("it is not UTF-8, or UTF-16 with a byte order mark".to_owned());
+    }
+    let lines = decoded.text.split_inclusive('\n');
+    let text: String = lines.map(with_space_after_key).collect();
     check_extent(&text)?;
     let documents = YamlLoader::load_from_str(&text).map_err(|error| error.to_string())?;
     Ok(documents.into_iter().next().unwrap_or(Yaml::Null))
-}
-
-fn decode(file: &[u8]) -> Result<String, String> {
-    let to_unit = match file {
-        [0xff, 0xfe, ..] => u16::from_le_bytes,
-        [0xfe, 0xff, ..] => u16::from_be_bytes,
-        _ => return String::from_utf8(file.to_vec()).map_err(|_| "it is not UTF-8".to_owned()),
-    };
-    let (pairs, rest) = file.as_chunks();
-    let text = String::from_utf16(&Vec::from_iter(pairs.iter().copied().map(to_unit)));
-    let whole = text.ok().filter(|_| rest.is_empty());
-    whole.ok_or_else(|| "its UTF-16 is damaged".to_owned())
 }
 
 /// The parser wants a space after a colon, where etcd also takes a tab.

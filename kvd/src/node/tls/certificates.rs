@@ -493,7 +493,7 @@ fn seen_clients(endpoint: &Endpoint) -> Response {
 /// Adds a line to the deny list, unless it is there already.
 fn add_denied(dir: &Path, who: &str) -> Result<(), String> {
     let file = dir.join("deny");
-    let mut text = raft_net::pem::text(&read_or_empty(&file)?);
+    let mut text = read_deny_file(&file)?;
     if DenyList::parse(&text).contains(who) {
         return Ok(());
     }
@@ -509,7 +509,7 @@ fn add_denied(dir: &Path, who: &str) -> Result<(), String> {
 /// Removes the lines of a client from the deny list. Other lines and their comments stay.
 fn remove_denied(dir: &Path, who: &str) -> Result<(), String> {
     let file = dir.join("deny");
-    let text = raft_net::pem::text(&read_or_empty(&file)?);
+    let text = read_deny_file(&file)?;
     let stays = |line: &&str| {
         !DenyList::parse(line)
             .entries()
@@ -522,9 +522,9 @@ fn remove_denied(dir: &Path, who: &str) -> Result<(), String> {
     durable_file::update(&file, rest.as_bytes(), 0o644).map_err(|error| failed(&file, &error))
 }
 
-fn read_or_empty(file: &Path) -> Result<Vec<u8>, String> {
-    match std::fs::read(file) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+fn read_deny_file(file: &Path) -> Result<String, String> {
+    match std::fs::read(file).and_then(|bytes| DenyList::text_of(&bytes)) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(String::new()),
         read => read.map_err(|error| failed(file, &error)),
     }
 }

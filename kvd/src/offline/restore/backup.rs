@@ -112,9 +112,7 @@ impl Origin {
 
     /// Such a file has neither a name of its cluster nor a time.
     fn of_etcd(file: &File) -> Result<Origin, Error> {
-        let digest = Database::stated_digest(file)?
-            .map(|it| format!("{it:02x}"))
-            .concat();
+        let digest = hex::encode(Database::stated_digest(file)?);
         Ok(Origin {
             cluster_name: "etcd".to_owned(),
             made: file.metadata()?.modified()?.max(UNIX_EPOCH),

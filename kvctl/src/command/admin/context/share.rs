@@ -199,8 +199,8 @@ fn read(from: &Path) -> io::Result<String> {
     };
     let mut bytes = Vec::new();
     source.take(EXPORTED_BYTES_MAX).read_to_end(&mut bytes)?;
-    // Bytes that are not UTF-8 fail in `decode`, whose message says what the file is not.
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
+    // Invalid bytes fail the context's checksum or its first line, whose messages say more.
+    Ok(raft_net::text::decode(&bytes).text.into_owned())
 }
 
 fn is_open_to_others(file: &Path) -> bool {
