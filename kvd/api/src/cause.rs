@@ -1,8 +1,8 @@
 //! Turns causes into the texts that carry them, and those texts back into causes.
 //!
-//! Released clients cannot decode a new variant of [`Refusal`], and released types cannot get a new
-//! field. So some causes travel as text. Only this module compares such a text, and none of them
-//! may change: other releases send them and look for them.
+//! Released clients cannot decode a new variant of [`Refusal`], and no message that they decode can
+//! get a new field. So some causes travel as text. Only this module compares such a text, and none
+//! of them may change: other releases send them and look for them.
 
 use std::io;
 

@@ -1,6 +1,8 @@
 //! Builds examples as a user does: in new projects outside the checkout, which depend on its last
 //! commit by a git address. That compiles the crates again, so it is a long form.
 
+mod released;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -74,28 +76,35 @@ fn programs_of_the_client_work_in_new_projects() {
         ("election", ELECTION),
         ("config", CONFIG),
     ];
-    let [registry, election, config] = sources.map(|(name, it)| build(name, it, CLIENT_README));
+    let programs = sources.map(|(name, source)| build(name, source, CLIENT_README));
+    use_programs_of_the_client(programs, &cluster_with_demo_context());
+}
+
+fn cluster_with_demo_context() -> Cluster {
     let cluster = Cluster::builder().nodes(1).build();
     cluster.kvctl_line("context export test").ok();
     cluster
         .kvctl_line("context import test.kvctl --name demo")
         .ok();
+    cluster
+}
 
-    let [first, second] = ["a:1", "b:2"].map(|it| start(&registry, it, &cluster));
+fn use_programs_of_the_client([registry, election, config]: [PathBuf; 3], cluster: &Cluster) {
+    let [first, second] = ["a:1", "b:2"].map(|it| start(&registry, it, cluster));
     first.wait_for_line("both services", |it| {
         it.contains("a:1") && it.contains("b:2")
     });
     drop(second);
     first.wait_for_line("the end of one", |it| !it.contains("b:2"));
 
-    let leader = start(&election, "ann", &cluster);
+    let leader = start(&election, "ann", cluster);
     leader.wait_for_line("a leader", |it| it.starts_with("I lead"));
-    let other = start(&election, "bob", &cluster);
+    let other = start(&election, "bob", cluster);
     other.wait_for_line("the observed leader", |it| it == "the leader is ann");
     drop(leader);
     other.wait_for_line("the next leader", |it| it.starts_with("I lead"));
 
-    let follower = start(&config, "", &cluster);
+    let follower = start(&config, "", cluster);
     follower.wait_for_line("the default", |it| it.ends_with("workers: 4"));
     cluster.kvctl_line("set config/workers 8").ok();
     follower.wait_for_line("the change", |it| it.ends_with("workers: 8"));

@@ -1,5 +1,5 @@
 //! The simulator finds the mistakes that are planted in the state machine of a user.
-#![expect(deprecated, reason = "programs of releases use the untyped calls")]
+#![expect(deprecated, reason = "stored logs were written with the untyped calls")]
 
 use std::collections::HashMap;
 use std::process::Command;

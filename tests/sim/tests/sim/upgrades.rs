@@ -1,5 +1,5 @@
 //! The simulator upgrades a machine node by node, and compares the types of its values.
-#![expect(deprecated, reason = "programs of releases use the untyped calls")]
+#![expect(deprecated, reason = "stored logs were written with the untyped calls")]
 
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! State machines of users: commands are atomic, run once, survive snapshots, and never run without
 //! the right program.
-#![expect(deprecated, reason = "programs of releases use the untyped calls")]
+#![expect(deprecated, reason = "stored logs were written with the untyped calls")]
 
 use kvd_api::command::Custom;
 use serde::{Deserialize, Serialize};
