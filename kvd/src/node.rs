@@ -69,8 +69,6 @@ use crate::exit::Failure;
 
 pub use asker::Asker;
 pub use control::PendingOrder;
-#[doc(hidden)]
-pub use observe::names::name_ids;
 
 /// How long dropping a node waits for its end. A paused node or a stalled disk may take for ever.
 const DROP_PATIENCE: Duration = Duration::from_secs(5);
@@ -346,8 +344,7 @@ impl Node {
     }
 
     /// Drops or delays datagrams between this node and these addresses, until the next call.
-    #[doc(hidden)]
-    pub fn impair(&self, paths: BTreeMap<SocketAddr, raft_net::Path>) {
+    pub(crate) fn impair(&self, paths: BTreeMap<SocketAddr, raft_net::Path>) {
         let _ = self.orders.send(Control::Impair(paths));
     }
 

@@ -44,7 +44,7 @@ pub struct Lobby {
     guests: SharedGuests,
 }
 
-/// The seat of one connection, or its [lent slot](crate::Slots::lend).
+/// The seat of one connection, or its lent slot.
 #[derive(Debug)]
 pub struct Seat {
     /// `None` for a lent slot.
@@ -150,9 +150,6 @@ impl Seat {
     pub fn loan(&self) -> Option<u64> {
         self.in_lobby.is_none().then_some(self.number)
     }
-
-    /// Frees the seat, as dropping it does.
-    pub fn leave_as_client(self) {}
 
     /// Lets a connection whose handshake is over stay for any time, if it has or gets a lent slot.
     pub fn settle(&mut self, from: IpAddr, slots: &Slots) {

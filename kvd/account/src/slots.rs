@@ -90,7 +90,7 @@ impl Slots {
     }
 
     /// Lends a free slot for any time. Loans leave half of the room for connections to others.
-    pub fn lend(&self, to: IpAddr) -> Option<Seat> {
+    pub(crate) fn lend(&self, to: IpAddr) -> Option<Seat> {
         let lent_bytes = self.lent.lock().count() * Listener::Lobby.connection_bytes();
         let permit = self.free.clone().try_acquire_owned().ok()?;
         let has_room = lent_bytes < self.account.room(Kind::Connection);

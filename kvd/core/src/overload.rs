@@ -28,7 +28,7 @@ const REPACK_TICKS: u64 = 1_000 / TICK_MS;
 
 /// How near a node is to its budget.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Pressure {
+enum Pressure {
     /// Nobody is ended.
     #[default]
     Normal,
@@ -133,7 +133,7 @@ impl Measurement {
         .client_limit(budget)
     }
 
-    /// What a node gives up for such processes. They never raise its [`Pressure`], because it cannot
+    /// What a node gives up for such processes. They never raise its pressure, because it cannot
     /// end them.
     pub fn yield_to(&self, budget: Budget, neighbour_bytes: u64) -> Vec<Action> {
         let is_short = self.is_short(budget, neighbour_bytes);

@@ -190,13 +190,13 @@ impl LogCache {
     }
 
     /// Sets the snapshot that followers get from then on.
-    pub fn set_snapshot(&mut self, meta: SnapshotMeta) {
+    pub(crate) fn set_snapshot(&mut self, meta: SnapshotMeta) {
         self.snapshot = Some(meta);
     }
 
     /// Forgets the snapshot for followers, because it cannot be read any more. There is none until
     /// the next one is set.
-    pub fn forget_snapshot(&mut self) {
+    pub(crate) fn forget_snapshot(&mut self) {
         self.snapshot = None;
     }
 
@@ -212,7 +212,7 @@ impl LogCache {
     }
 
     /// Sets the size for the next [`LogCache::evict`].
-    pub fn set_limit(&mut self, bytes: u64) {
+    pub(crate) fn set_limit(&mut self, bytes: u64) {
         self.limit_bytes = bytes;
     }
 

@@ -30,12 +30,11 @@ pub(crate) fn remember(members: &[MemberAddress]) {
 /// Replaces the ids of nodes in a log line by their names. Ids are written in decimal or as 16
 /// hexadecimal digits.
 #[must_use]
-pub fn name_ids(line: &[u8]) -> Cow<'_, [u8]> {
+pub(crate) fn name_ids(line: &[u8]) -> Cow<'_, [u8]> {
     replace_known(line, Syntax::Text)
 }
 
 /// As [`name_ids`], for a line of JSON. An id that is a number becomes a string.
-#[doc(hidden)]
 #[must_use]
 pub(crate) fn name_ids_in_json(line: &[u8]) -> Cow<'_, [u8]> {
     replace_known(line, Syntax::Json)

@@ -43,22 +43,12 @@ impl Store {
     /// # Errors
     /// As for [`Store::changes`].
     pub fn changes_and_visits(&self, query: &WatchQuery) -> Result<(Changes, usize), NotKept> {
-        self.changes_within(query, usize::MAX, false)
+        self.changes_with_proof(query, usize::MAX, false, &mut 0)
     }
 
     /// As [`Store::changes_and_visits`], for an answer that is full at about `bytes`. A watcher that
     /// `has_begun` reads back to [`Store::oldest_held_change`].
-    #[doc(hidden)]
-    pub fn changes_within(
-        &self,
-        query: &WatchQuery,
-        bytes: usize,
-        has_begun: bool,
-    ) -> Result<(Changes, usize), NotKept> {
-        self.changes_with_proof(query, bytes, has_begun, &mut 0)
-    }
-
-    /// As [`Store::changes_within`]. Counts the steps of [`Store::visit_cut`] too, even if that proof fails.
+    /// Counts the steps of [`Store::visit_cut`] too, even if that proof fails.
     #[doc(hidden)]
     pub fn changes_with_proof(
         &self,

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 /// The maximum number of members in one message; further ones are left out.
-pub const FOUND_CEILING: usize = 256;
+pub(super) const FOUND_CEILING: usize = 256;
 
 /// An address where a member was reached. It is only a hint: the certificate proves the identity.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
