@@ -22,7 +22,7 @@ use raft_log::{Binding, Fs, IoFault, MirroredFile, MirroredFileError, OpenError,
 use raft_net::{Access, ClusterId};
 
 use self::record::{KnownMembers, Record, decode, encode};
-use crate::peers::lineage::Lineage;
+use crate::peers::lineage::{Incarnation, Lineage};
 use crate::peers::newcomer::Draft;
 use crate::peers::wire::postscript::Token;
 use crate::storage::data_dir::{IDENTITY, LOCK};
