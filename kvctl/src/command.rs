@@ -25,7 +25,7 @@ use std::os::unix::ffi::OsStringExt as _;
 use bytes::Bytes;
 use kvd_api::command::{CommandResult, OpResult, RangeQuery};
 use kvd_api::lease::LeaseInfo;
-use kvd_client::client::{Client, ClientError, Pages, ReadAnswer};
+use kvd_client::client::{Client, ClientError, ReadAnswer};
 
 use crate::cli::{BackupVerb, Cli, Format, Global, MemberCommand, Verb};
 use crate::connect::Session;
@@ -227,22 +227,12 @@ async fn read_all(
     let mut items = Vec::new();
     let mut last = None;
     while let Some(mut page) = pages.next().await? {
-        if last.is_none() {
-            warn_mixed_pages(&pages, &session.printer);
-        }
         items.append(&mut page.result.items);
         last = Some(page);
     }
     let mut answer: ReadAnswer = last.ok_or_else(unexpected_answer)?;
     answer.result.items = items;
     Ok(answer)
-}
-
-/// Warns that pages may be from different revisions, unless `--quiet` is given.
-fn warn_mixed_pages(pages: &Pages, printer: &Printer) {
-    if pages.may_differ() {
-        printer.note("note: this node runs an older release: the output may mix keys from different revisions");
-    }
 }
 
 /// Prints with `--verbose` that a local read may be stale.

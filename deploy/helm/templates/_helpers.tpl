@@ -1,6 +1,6 @@
 {{/*
-Names and values. With --reuse-values, Helm takes the defaults of the chart that made the release,
-so any value that the chart of 0.1.2 lacks may be missing.
+Names and values. With --reuse-values, Helm keeps the defaults of the chart that first made the release,
+through all such upgrades. So any value that the chart of 0.1.2 lacks may be missing.
 */}}
 
 {{/* A subchart that runs under the name of its release keeps that. */}}

@@ -26,7 +26,7 @@ pub(super) async fn ask(session: &Session) -> Status {
     status
 }
 
-/// Adds the member with this budget to a refusal for memory, unless it is absent or older.
+/// Adds the member with this budget to a refusal for memory, unless it is absent.
 pub(super) async fn explain(fault: Fault, budget_bytes: u64, session: &Session) -> Fault {
     let mut status = ask(session).await;
     status

@@ -43,20 +43,6 @@ pub const CLIENT_VERSION: u8 = 1;
 /// receives a request that it does not know.
 pub const CLIENT_PROTOCOL: u16 = Feature::ALL.client;
 
-/// The first protocol with [`Request::Concerns`] and [`Request::Scan`].
-pub const SCAN_PROTOCOL: u16 = Feature::VIEWS.client;
-
-/// The first protocol with [`Request::Backup`].
-pub const BACKUP_PROTOCOL: u16 = Feature::VIEWS.client;
-/// The first protocol with [`Request::FindMembers`].
-pub const FIND_PROTOCOL: u16 = Feature::LINEAGE.client;
-/// The first protocol with [`Request::ReadAt`], [`Request::Watch`], and leases.
-pub const HISTORY_PROTOCOL: u16 = Feature::HISTORY.client;
-/// The first protocol with [`Request::Line`].
-pub const LINE_PROTOCOL: u16 = Feature::CALLS.client;
-/// The first protocol with [`Request::Vitals`] and [`Request::Survey`].
-pub const SURVEY_PROTOCOL: u16 = Feature::SURVEY.client;
-
 /// A request with its id.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RequestFrame {

@@ -3,6 +3,7 @@
 mod authority;
 mod certificates;
 mod deny;
+mod ed25519;
 mod group_access;
 mod hosts;
 mod key_files;

@@ -164,6 +164,19 @@ fn check_values(helm: &dyn Fn(&str) -> Ran) {
         assert!(ran.stderr.contains(reason), "{values}: {}", ran.stderr);
     }
     assert!(!plain.contains("kind: Secret"));
+    // With `--reuse-values`, a release lacks the values that came after its first install.
+    let later = [
+        "backup",
+        "metrics",
+        "service",
+        "jobs",
+        "resources",
+        "affinity",
+        "commonLabels",
+        "revokedClients",
+    ];
+    let missing = later.map(|name| format!("{name}=null")).join(",");
+    assert_eq!(helm(&format!("template kvd --set {missing}")).ok(), plain);
     let job = helm("template kvd --set revokedClients={a} -s templates/clients.yaml").ok();
     assert!(!job.contains("resources: [secrets]"), "{job}");
 }

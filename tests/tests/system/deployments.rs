@@ -125,15 +125,15 @@ fn build_etcd_image() {
     shell(&format!("cp -a {files:?} target; docker build -f deploy/etcd.Containerfile --build-arg PROGRAMS=prebuilt -t kvd:{ETCD_TAG} .")).ok();
 }
 
-/// Builds the image of 0.1.2, and leaves its files in `old/deploy`.
+/// Builds the image of 0.1.4, and leaves its files in `old/deploy`.
 fn build_old_image() {
-    let programs = target_dir().join("released/a511d44");
+    let programs = target_dir().join("released/da28e6c");
     shell(&format!(
-        "mkdir old; git -C {ROOT:?} archive a511d44a deploy | tar -xC old"
+        "mkdir old; git -C {ROOT:?} archive da28e6c2 deploy | tar -xC old"
     ))
     .ok();
     shell(&format!(
-        "cd old; deploy/image-files {programs:?} target/image; {BUILD} -t kvd:0.1.2 ."
+        "cd old; deploy/image-files {programs:?} target/image; {BUILD} -t kvd:0.1.4 ."
     ))
     .ok();
 }

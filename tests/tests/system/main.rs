@@ -32,7 +32,6 @@ mod machines;
 mod memory;
 mod model;
 mod namespaces;
-mod new_keys;
 mod next_command;
 mod openapi;
 mod outside;

@@ -1,9 +1,9 @@
 //! Tests the upgrade of clusters from the released programs.
 
 use kvd_tests::older_disk::{N1, N2, N3, assert_refused_and_nothing_lost, copy, new_without_n3};
-use kvd_tests::{Binaries, Cluster, Load, SelfStarted, binaries, dump, eventually, run_command};
+use kvd_tests::{Binaries, Cluster, Load, SelfStarted, binaries, dump};
 
-use crate::released::{with_each_0_1_0, with_each_release, with_each_since_0_1_2};
+use crate::released::with_0_1_4;
 
 /// Number of answers that each client gets between two steps.
 const SETTLED: u64 = 20;
@@ -32,10 +32,11 @@ pub(crate) fn assert_all_serve(cluster: &mut Cluster, old: &Binaries) {
     }
 }
 
-/// Nodes are upgraded one after the other under load; old and new nodes work together.
+/// Nodes are upgraded one after the other under load; old and new nodes work together, and the
+/// old `kvctl` saves a backup at each step.
 #[test]
 fn cluster_is_upgraded_node_by_node_under_load() {
-    with_each_release(|release| {
+    with_0_1_4(|release| {
         let old = &release.programs;
         let mut cluster = Cluster::builder().programs(old).build();
         let load = Load::writing(&cluster, 4, "upgrade");
@@ -44,16 +45,29 @@ fn cluster_is_upgraded_node_by_node_under_load() {
             upgrade(&mut cluster, node);
             load.wait_for_each(SETTLED);
             assert_all_serve(&mut cluster, old);
+            cluster.programs = old.clone();
+            cluster
+                .kvctl_at(node, &["backup", "save", &format!("backup-{node}")])
+                .ok();
+            cluster.programs = binaries().clone();
         }
-        load.finish().check(&dump(&cluster));
+        let written = load.finish();
+        cluster.programs = old.clone();
+        cluster.kvctl(&["backup", "save", "last"]).ok();
+        cluster.programs = binaries().clone();
+        written.check(&dump(&cluster));
         cluster.wait_converged();
+        let backup = cluster.home().join("last");
+        written.check(&dump(
+            &Cluster::builder().nodes(1).restored_from(&backup).build(),
+        ));
     });
 }
 
 /// Each node that loses its volume on the way is replaced, by an old or a new newcomer.
 #[test]
 fn cluster_from_a_secret_is_upgraded_and_replaces_members_meanwhile() {
-    with_each_since_0_1_2(|release| {
+    with_0_1_4(|release| {
         let (old, new) = (&release.programs, binaries());
         let mut all = SelfStarted::with_secret();
         all.programs = old.clone();
@@ -85,7 +99,7 @@ fn cluster_from_a_secret_is_upgraded_and_replaces_members_meanwhile() {
 /// they are connected.
 #[test]
 fn old_and_new_nodes_link_whichever_has_the_lower_id() {
-    with_each_release(|release| {
+    with_0_1_4(|release| {
         let old = &release.programs;
         for upgrades_lower in [true, false] {
             let mut cluster = Cluster::builder().nodes(2).programs(old).build();
@@ -102,47 +116,10 @@ fn old_and_new_nodes_link_whichever_has_the_lower_id() {
     });
 }
 
-/// Old nodes report no vitals and make no survey, and those of the first release send no reports.
-#[test]
-fn state_of_a_cluster_with_old_nodes_is_known() {
-    with_each_0_1_0(|release| {
-        let mut cluster = Cluster::builder().programs(&release.programs).build();
-        upgrade(&mut cluster, N1);
-        cluster.programs = binaries().clone();
-        let is_in_state = |cluster: &Cluster, state: &str| {
-            let socket = format!("unix:{}", cluster.nodes[N2].dir.join("kvd.sock").display());
-            let mut on_server = cluster.kvctl_command(&["--endpoints", &socket, "health"]);
-            on_server.env("KVCTL_CONFIG", cluster.home().join("none"));
-            let printed = [cluster.kvctl(&["health"]), run_command(on_server, b"")];
-            let status = cluster.nodes[N1].get("/status").expect("it runs").json();
-            printed.iter().all(|ran| ran.text().starts_with(state))
-                && status["health"]["state"] == state
-        };
-        eventually("a healthy cluster", || is_in_state(&cluster, "healthy"));
-        // An old node at either end has no tunnels.
-        eventually("n3 to lead", || {
-            cluster.kvctl_line("leader transfer n3").code == 0
-        });
-        for node in [N1, N2] {
-            let run = |words: &[&str]| run_command(cluster.kvctl_on_server(node, words), b"");
-            eventually("the leader to be known", || {
-                run(&["leader"]).text() == "n3\n"
-            });
-            let told = run(&["leader", "transfer", "--timeout=1s"]).stderr;
-            assert!(!told.contains("recover"), "{told}");
-            let told = run(&["why"]).stderr;
-            assert!(told.contains("older release"), "{told}");
-        }
-        cluster.nodes[N3].kill();
-        eventually("a degraded cluster", || is_in_state(&cluster, "degraded"));
-    });
-}
-
-/// An image of the whole machine from before an upgrade also restores the old program. That of the
-/// first release cannot prove its earlier starts.
+/// An image of the whole machine from before an upgrade also restores the old program.
 #[test]
 fn restored_image_with_the_released_program_is_refused() {
-    with_each_release(|release| {
+    with_0_1_4(|release| {
         let old = &release.programs;
         let cluster = Cluster::builder().programs(old).build();
         let (mut cluster, image) = new_without_n3(cluster, |cluster| {
@@ -165,10 +142,10 @@ fn restored_image_with_the_released_program_is_refused() {
     });
 }
 
-/// The lost machines come back with an older release, which may not know `kvd recover`.
+/// The lost machines come back with the released program.
 #[test]
 fn older_release_is_shut_out_too() {
-    with_each_release(|release| {
+    with_0_1_4(|release| {
         let old = &release.programs;
         let mut cluster = Cluster::builder().programs(old).build();
         cluster.kvctl(&["set", "k", "v"]).ok();
@@ -178,10 +155,6 @@ fn older_release_is_shut_out_too() {
         }
         cluster.programs = binaries().clone();
         let dir = cluster.nodes[N1].dir.display().to_string();
-        let plan = cluster.kvd(&["recover", "plan", &dir, "-o", "json"]).json();
-        if release.is_first() {
-            assert!(plan["loss"]["after"].is_null(), "nothing is known: {plan}");
-        }
         cluster
             .kvd(&["recover", "apply", &dir, "--confirm", "test"])
             .ok();
@@ -197,54 +170,9 @@ fn older_release_is_shut_out_too() {
     });
 }
 
-/// Members of an older release answer no questions, but they prove that they run.
-#[test]
-fn recovery_is_refused_beside_members_of_an_older_release() {
-    with_each_0_1_0(|release| {
-        let mut cluster = Cluster::builder().programs(&release.programs).build();
-        cluster.nodes[N1].stop();
-        cluster.programs = binaries().clone();
-        let dir = cluster.nodes[N1].dir.display().to_string();
-        let apply = cluster.kvd(&["recover", "apply", &dir, "--confirm", "test"]);
-        let apply = apply.expect_code(2);
-        assert!(apply.text().contains("n2            answers"), "{apply:?}");
-        assert!(apply.stderr.contains("--abandon n2,n3"), "{apply:?}");
-        cluster.nodes[N1].start();
-        cluster.kvctl(&["set", "k", "v"]).ok();
-        cluster.wait_converged();
-    });
-}
-
-/// A member that joins a recovered line with an older program learns the line all the same.
-#[test]
-fn member_of_an_older_release_joins_a_recovered_line_and_is_upgraded() {
-    with_each_0_1_0(|release| {
-        if release.is_first() {
-            return;
-        }
-        let mut cluster = Cluster::start();
-        cluster.nodes.iter_mut().for_each(|node| node.kill());
-        cluster.nodes.truncate(1);
-        let dir = cluster.nodes[N1].dir.display().to_string();
-        let apply = ["recover", "apply", &dir, "--confirm", "test"];
-        cluster.kvd(&apply).ok();
-        cluster.nodes[N1].start();
-        cluster.leader();
-        cluster.programs = release.programs.clone();
-        cluster.add_node("n4", &["add"]);
-        cluster.wait_converged();
-        upgrade(&mut cluster, 1);
-        cluster.programs = binaries().clone();
-        let health = ["health", "--require-all", "--wait", "60s"];
-        cluster.kvctl_at(N1, &health).ok();
-    });
-}
-
-/// The first start converts the file `identity` of the first release. After that, its program
-/// refuses the data directory, and does not change it. Later releases still open it.
 #[test]
 fn way_back_after_an_upgrade_loses_nothing() {
-    with_each_release(|release| {
+    with_0_1_4(|release| {
         let mut cluster = Cluster::builder()
             .nodes(1)
             .programs(&release.programs)
@@ -254,11 +182,6 @@ fn way_back_after_an_upgrade_loses_nothing() {
         cluster.leader();
         cluster.nodes[0].stop();
         cluster.nodes[0].program = release.programs.kvd.clone();
-        if release.is_first() {
-            let (code, line) = cluster.nodes[0].start_refused(&[]);
-            assert_eq!(code, 66, "{line}");
-            cluster.nodes[0].program = binaries().kvd.clone();
-        }
         cluster.nodes[0].start();
         cluster.leader();
         assert_eq!(cluster.kvctl(&["get", "k"]).ok().trim_end(), "kept");
@@ -267,7 +190,7 @@ fn way_back_after_an_upgrade_loses_nothing() {
 
 #[test]
 fn status_tells_old_and_new_nodes_apart() {
-    with_each_release(|release| {
+    with_0_1_4(|release| {
         let mut cluster = Cluster::builder()
             .nodes(2)
             .programs(&release.programs)
@@ -284,117 +207,37 @@ fn status_tells_old_and_new_nodes_apart() {
 }
 
 #[test]
-fn old_node_is_backed_up_or_named_as_too_old() {
-    with_each_release(|release| {
+fn old_node_is_backed_up() {
+    with_0_1_4(|release| {
         let mut cluster = Cluster::builder()
             .nodes(1)
             .programs(&release.programs)
             .build();
         cluster.programs = binaries().clone();
         cluster.kvctl(&["set", "k", "saved"]).ok();
-        let ran = cluster.kvctl(&["backup", "save", "b"]);
+        cluster.kvctl(&["backup", "save", "b"]).ok();
         let backup = cluster.home().join("b");
-        if release.is_first() {
-            let ran = ran.expect_code(7);
-            assert!(ran.stderr.contains("upgrade kvd"), "{}", ran.stderr);
-            assert!(!backup.exists());
-        } else {
-            ran.ok();
-            let restored = Cluster::builder().nodes(1).restored_from(&backup).build();
-            assert_eq!(restored.kvctl(&["get", "k"]).ok().trim_end(), "saved");
-        }
+        let restored = Cluster::builder().nodes(1).restored_from(&backup).build();
+        assert_eq!(restored.kvctl(&["get", "k"]).ok().trim_end(), "saved");
     });
 }
 
-/// A node of the first release must be upgraded before its certificate can be renewed.
 #[test]
-fn old_node_is_renewed_or_named_as_too_old() {
-    with_each_release(|release| {
+fn old_node_is_renewed() {
+    with_0_1_4(|release| {
         let mut cluster = Cluster::builder()
             .nodes(1)
             .programs(&release.programs)
             .build();
         cluster.programs = binaries().clone();
-        let old_key = cluster.secret("admin.key");
-        let ran = cluster.kvctl(&["cert", "renew"]);
-        if release.is_first() {
-            let ran = ran.expect_code(1);
-            assert!(ran.text().contains("upgrade it first"), "{ran:?}");
-            let key = cluster.secret("admin.key");
-            assert_ne!(key, old_key, "a key that all tools can read");
-        } else {
-            assert!(ran.ok().contains("n1\trenewed\t"));
-        }
+        assert!(
+            cluster
+                .kvctl(&["cert", "renew"])
+                .ok()
+                .contains("n1\trenewed\t")
+        );
         upgrade(&mut cluster, 0);
         cluster.leader();
         cluster.kvctl(&["cert", "renew"]).ok();
-    });
-}
-
-/// The old node leads in the second round, and must not get a command that it does not know.
-#[test]
-fn cut_read_is_reported_beside_an_old_member_and_undone_after_its_upgrade() {
-    with_each_0_1_0(|release| {
-        if release.is_first() {
-            return;
-        }
-        let mut cluster = Cluster::builder()
-            .nodes(2)
-            .programs(&release.programs)
-            .build();
-        upgrade(&mut cluster, 0);
-        cluster.programs = binaries().clone();
-        let pairs: String = (0..1025).map(|key| format!("q/{key}\tx\n")).collect();
-        cluster.kvctl_with(&["import", "-"], pairs.as_bytes()).ok();
-        let run = |cluster: &Cluster| {
-            cluster
-                .kvctl_with(&["txn"], b"get q/*\nincr runs")
-                .expect_code(7)
-        };
-        for leader in ["n1", "n2"] {
-            cluster.kvctl(&["leader", "transfer", leader]).ok();
-            assert!(run(&cluster).stderr.contains("incomplete"));
-            let body = br#"{"then": [{"get": {"prefix": "q/"}}]}"#;
-            let cut = kvd_tests::http_request(cluster.nodes[0].http, "POST", "/txn", &[], body);
-            assert!(cut.expect("it runs").text().contains(r#""more":true"#));
-        }
-        upgrade(&mut cluster, 1);
-        cluster.leader();
-        assert!(run(&cluster).stderr.contains("nothing was changed"));
-        assert_eq!(cluster.kvctl(&["get", "runs"]).ok().trim_end(), "2");
-    });
-}
-
-/// The old node would run a repetition again. It leads in the second round.
-#[test]
-fn http_write_with_a_key_is_refused_until_the_last_member_is_upgraded() {
-    with_each_0_1_0(|release| {
-        let builder = Cluster::builder().nodes(2);
-        let mut cluster = builder.programs(&release.programs).build();
-        upgrade(&mut cluster, 0);
-        cluster.programs = binaries().clone();
-        let to = cluster.nodes[0].http;
-        let send = |path: &str| {
-            let count = r#"{"then": [{"incr": {"key": "n"}}, {"get": {"key": "n"}}]}"#;
-            let body = if path == "/txn" { count } else { "" };
-            let headers = [("Idempotency-Key", path)];
-            let answer = kvd_tests::http_request(to, "POST", path, &headers, body.as_bytes());
-            answer.map(|it| (it.code, it.text())).expect("an answer")
-        };
-        let paths = ["/set/a?if-absent", "/set/b?ttl=1h", "/lease?ttl=1h", "/txn"];
-        for leader in ["n1", "n2"] {
-            cluster.kvctl(&["leader", "transfer", leader]).ok();
-            for (code, text) in paths.map(send) {
-                assert_eq!(code, 501, "{text}");
-                assert!(text.contains("n2 ignores"), "{text}");
-                assert!(text.contains("an earlier attempt"), "{text}");
-            }
-        }
-        upgrade(&mut cluster, 1);
-        for path in paths {
-            eventually(path, || send(path).0 == 200);
-            assert_eq!(send(path), send(path));
-        }
-        assert_eq!(cluster.kvctl(&["get", "n"]).ok().trim_end(), "1");
     });
 }

@@ -13,7 +13,7 @@ use raft_net::Credentials;
 use test_tier::{long, need_programs, need_root, skip};
 
 use crate::namespaces::is_inside;
-use crate::released::{Release, one_release};
+use crate::released::{Release, with_0_1_4};
 use crate::site::{Site, with_site};
 
 /// The guides of which every command is run.
@@ -215,16 +215,15 @@ impl Operator<'_> {
     }
 }
 
-/// The upgrade comes first, because the first release can neither back up nor renew.
 #[test]
 fn no_request_fails_until_the_majority_is_lost() {
     if let Err(missing) = need_root().and_then(|()| need_programs(&["dpkg", "cargo-deb"])) {
         return skip(&missing);
     }
-    let old = match one_release() {
-        Ok(release) => release,
-        Err(missing) => return skip(&missing),
-    };
+    with_0_1_4(live_a_year);
+}
+
+fn live_a_year(old: &Release) {
     let package = package();
     with_site(|site| {
         site.distribute(&package);
@@ -233,12 +232,8 @@ fn no_request_fails_until_the_majority_is_lost() {
             load: None,
             typed: Vec::new(),
         };
-        operator.install_released(&old);
-        // Releases know the command by its former name.
-        operator.type_in(
-            commands_of_chapter(&guide("servers"), "Build a cluster"),
-            |line| line.replace("kvctl init", "kvctl cluster init"),
-        );
+        operator.install_released(old);
+        operator.follow_chapter("servers", "Build a cluster");
         site.run("admin", "kvctl set color red").ok();
         operator.load = Some(Load::with_options(operator.options(), 2, "year"));
         operator.follow("upgrade");

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use kvd_api::protocol::Refusal;
 use kvd_api::wording::counted;
 use kvd_client::backup::{self, BackupError, BackupSummary, Progress, SaveError};
 use kvd_client::client::{Client, ClientError};
@@ -152,19 +151,17 @@ fn progress_bar(quiet: bool) -> ProgressBar {
 impl From<SaveError> for Fault {
     fn from(error: SaveError) -> Self {
         match error {
-            SaveError::Client(ClientError::Refused(Refusal::Unsupported)) => {
-                Fault::new(ExitCode::Refused, "this node's release is too old to take backups").with_kind(ErrorKind::Unsupported)
-                    .with_known(NOTHING_WRITTEN)
-                    .with_help("upgrade kvd on the nodes, or ask a newer one with --node; kvctl status shows the versions")
-            }
-            SaveError::Client(ClientError::Interrupted { why }) => {
-                Fault::new(ExitCode::Refused, format!("the backup was interrupted: {why}")).with_kind(ErrorKind::Incomplete)
-                    .with_known(NOTHING_WRITTEN)
-                    .with_help("run the command again")
-            }
+            SaveError::Client(ClientError::Interrupted { why }) => Fault::new(
+                ExitCode::Refused,
+                format!("the backup was interrupted: {why}"),
+            )
+            .with_kind(ErrorKind::Incomplete)
+            .with_known(NOTHING_WRITTEN)
+            .with_help("run the command again"),
             SaveError::Client(error) => error.into(),
-            SaveError::Exists { .. } => Fault::usage(error)
-                .with_help("choose another name, or replace it with --force"),
+            SaveError::Exists { .. } => {
+                Fault::usage(error).with_help("choose another name, or replace it with --force")
+            }
             SaveError::Damaged { error: ref why, .. } => {
                 let help = if why.is_newer() {
                     "read it with a newer kvctl"
@@ -173,14 +170,14 @@ impl From<SaveError> for Fault {
                 } else {
                     "take another backup: this one cannot be restored"
                 };
-                Fault::no(&error).with_kind(ErrorKind::BadBackup).with_help(help)
+                Fault::no(&error)
+                    .with_kind(ErrorKind::BadBackup)
+                    .with_help(help)
             }
             SaveError::Io { ref source, .. } if source.kind() == io::ErrorKind::NotFound => {
                 Fault::usage(error)
             }
-            _ => {
-                Fault::new(ExitCode::Internal, error).with_known(NOTHING_WRITTEN)
-            }
+            _ => Fault::new(ExitCode::Internal, error).with_known(NOTHING_WRITTEN),
         }
     }
 }

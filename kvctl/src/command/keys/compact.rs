@@ -15,7 +15,7 @@ use crate::connect::Session;
 use crate::document::keys::Compaction;
 use crate::duration::format_duration;
 use crate::fault::Fault;
-use crate::output::{Printer, Sentence};
+use crate::output::Sentence;
 
 pub(crate) async fn run(
     args: &CompactArgs,
@@ -36,7 +36,7 @@ async fn compact(
 ) -> Result<Answer, Fault> {
     let (change, mut said) = match (args.max_age, args.max_bytes) {
         (None, None) => plan_compaction(args, client).await?,
-        _ => plan_limits(args, present_limits(args, client, &session.printer).await?),
+        _ => plan_limits(args, present_limits(args, client).await?),
     };
     if args.dry_run {
         said.text.push_str(" would be dropped");
@@ -57,24 +57,11 @@ async fn compact(
 }
 
 /// The limits that stay where none is given: the command of the cluster sets both.
-async fn present_limits(
-    args: &CompactArgs,
-    client: &Client,
-    printer: &Printer,
-) -> Result<HistoryLimits, ClientError> {
-    let missing = match (args.max_age, args.max_bytes) {
-        (Some(_), Some(_)) => return Ok(HistoryLimits::default()),
-        (None, _) => "--max-age",
-        (_, None) => "--max-bytes",
-    };
-    let limits = client.history_limits().await;
-    if let Err(ClientError::Refused(Refusal::OlderMembers { older })) = &limits {
-        printer.note(format_args!(
-            "note: {older} is older; without {missing}, that limit returns to its default"
-        ));
+async fn present_limits(args: &CompactArgs, client: &Client) -> Result<HistoryLimits, ClientError> {
+    if args.max_age.is_some() && args.max_bytes.is_some() {
         return Ok(HistoryLimits::default());
     }
-    limits
+    client.history_limits().await
 }
 
 /// The change, and which revisions it drops. None is needed if no change is kept at all.

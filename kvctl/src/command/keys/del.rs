@@ -149,7 +149,6 @@ fn removal(ranges: &[KeyRange], fence: Option<u64>) -> Command {
             let steps = steps.map(Step::Op).collect();
             Transaction::new(vec![Condition::Held { fence }], steps, Vec::new()).into()
         }
-        // Every release knows this command.
         None => Command::Txn(Txn {
             then: steps.collect(),
             ..Txn::default()

@@ -14,7 +14,7 @@ use serde_json::json;
 use self::envelope::Envelope;
 use self::leased::Leased;
 use crate::cli::{ExportArgs, FileFormat, Format};
-use crate::command::{Answer, argument, trace_local_read, warn_mixed_pages};
+use crate::command::{Answer, argument, trace_local_read};
 use crate::connect::Session;
 use crate::document::Document as _;
 use crate::document::files::Pair;
@@ -94,7 +94,6 @@ async fn export(
     let mut leased = Leased::default();
     while let Some(page) = pages.next().await? {
         if std::mem::take(&mut is_first) {
-            warn_mixed_pages(&pages, &session.printer);
             trace_local_read(&page, &session.printer);
             // The leases of all keys of this state were granted by now.
             leased = Leased::read(client, session.consistency).await?;

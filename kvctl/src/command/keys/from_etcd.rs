@@ -112,7 +112,7 @@ impl Import<'_> {
         if self.source.has_users().await? {
             report::warn_of_users();
         }
-        inspection::check_free_lease(self.client, self.printer).await?;
+        inspection::check_free_lease(self.client).await?;
         leases.refuse_same_cluster().await?;
         let found = inspection::inspect(self.source, self.client, &self.args.etcd).await?;
         if self.args.dry_run {

@@ -10,9 +10,7 @@ use serde_json::Value;
 
 use super::range::range;
 use crate::cli::{Format, GetArgs};
-use crate::command::{
-    Answer, argument, read_all, shown, trace_local_read, unexpected_answer, warn_mixed_pages,
-};
+use crate::command::{Answer, argument, read_all, shown, trace_local_read, unexpected_answer};
 use crate::connect::Session;
 use crate::document::Document as _;
 use crate::document::failure::ErrorKind;
@@ -79,7 +77,6 @@ async fn read_with_leases(
         .pages(query, session.consistency, limit)
         .with_leases();
     let mut answer = pages.next().await?.ok_or_else(unexpected_answer)?;
-    warn_mixed_pages(&pages, &session.printer);
     let mut leases = pages.leases().map(<[u64]>::to_vec);
     while let Some(page) = pages.next().await? {
         answer.result.items.extend(page.result.items);

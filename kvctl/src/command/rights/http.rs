@@ -81,7 +81,7 @@ pub(in crate::command) fn open_door(nodes: &[String]) -> Option<String> {
     (!nodes.is_empty()).then(|| format!("plain HTTP serves all keys to every local user of {names}: kvctl auth http close ends that"))
 }
 
-/// Older nodes cannot tell, and no node tells others than administrators.
+/// A node tells only administrators.
 async fn nodes_where(
     client: &Client,
     status: &ClusterStatus,

@@ -19,7 +19,7 @@ const TIME_MS_MAX: u64 = 253_402_300_799_000;
 /// The table remembers only certificates with a name and a serial number up to this length.
 const NOTED_BYTES_MAX: usize = 64;
 
-/// A certificate of a client. Older releases tell neither keys nor the ends of seen certificates.
+/// A certificate of a client.
 #[derive(Clone, Default)]
 pub(in crate::command) struct Certificate {
     pub(crate) name: String,
@@ -166,15 +166,9 @@ impl Known {
         node.status
             .as_ref()
             .map_err(|found| NodeError::Unreachable(found.clone()))?;
-        let callers = client.callers(node, true).await;
-        if callers == Err(NodeError::Older) {
-            for seen in client.seen_clients(node).await? {
-                self.see(seen, None);
-            }
-        }
-        let mut callers = callers?;
+        let mut callers = client.callers(node, true).await?;
         for seen in callers.seen.drain(..) {
-            let known = self.see(seen.client, Some(seen.key));
+            let known = self.see(seen.client, seen.key);
             (known.key, known.expires_ms, known.authority) =
                 (Some(seen.key), Some(seen.expires_ms), seen.authority);
             *known.is_refused.get_or_insert(true) &= seen.is_refused;
@@ -208,8 +202,8 @@ impl Known {
         &mut all[at]
     }
 
-    fn see(&mut self, seen: SeenClient, key: Option<CertifiedKey>) -> &mut Certificate {
-        let known = self.entry(&seen.name, &seen.serial, key);
+    fn see(&mut self, seen: SeenClient, key: CertifiedKey) -> &mut Certificate {
+        let known = self.entry(&seen.name, &seen.serial, Some(key));
         (known.name, known.serial, known.is_admin) = (seen.name, seen.serial, seen.is_admin);
         known.last_seen_ms = known.last_seen_ms.max(Some(seen.last_ms));
         known

@@ -12,7 +12,6 @@ use crate::command::confirm::{confirm, name_cluster};
 use crate::connect::Session;
 use crate::document::failure::ErrorKind;
 use crate::document::rights::RightsChanged;
-use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::output::{Printer, Sentence};
 
@@ -75,7 +74,7 @@ pub(in crate::command) async fn introduce_caller(
         && read(client, session.consistency)
             .await
             .is_ok_and(|after| after != *before)
-        && let Err(fault) = change_with_keys(client, own.notes(false).collect()).await
+        && let Err(fault) = change(client, own.notes(false).collect()).await
     {
         session.printer.note(format_args!(
             "note: kvctl auth admins may not list your certificate: {}",
@@ -99,32 +98,9 @@ pub(in crate::command) async fn change(
     Ok(client.change_rights(changes).await.map_err(fault)??)
 }
 
-/// As [`change`], but leaves out the changes about keys while a member is older. Returns whether they
-/// were made.
-pub(in crate::command) async fn change_with_keys(
-    client: &Client,
-    mut changes: Vec<RightsChange>,
-) -> Result<bool, Fault> {
-    match client.change_rights(changes.clone()).await {
-        Err(ClientError::Refused(refusal)) if refusal.is_for_version() => {
-            changes.retain(|it| !it.needs_guard());
-            change(client, changes).await.map(|()| false)
-        }
-        answer => Ok(answer.map_err(fault)?.map(|()| true)?),
-    }
-}
-
 /// The error of a request about rights. The usual advice is about keys.
 pub(super) fn fault(error: ClientError) -> Fault {
     match error {
-        ClientError::Refused(refusal) if refusal.is_for_version() => Fault::new(
-            ExitCode::Refused,
-            "users and roles need a newer release of kvd on every member",
-        )
-        .with_kind(ErrorKind::Unsupported)
-        .with_known(refusal)
-        .with_known("nothing was changed")
-        .with_help("upgrade the members; kvctl status shows their versions"),
         ClientError::Unknown { .. } => Fault::from(error)
             .with_help("kvctl auth status, user show and role show tell what holds"),
         _ => error.into(),

@@ -5,7 +5,7 @@ use kvd_api::rights::{OwnRights, ROOT, RightsChange, RightsRefusal, RightsTable,
 
 use super::known::Known;
 use super::password::{self, Source};
-use super::table::{Editor, Subject, change_with_keys, with_table};
+use super::table::{Editor, Subject, change, with_table};
 use super::{Shown, listed, named, permission};
 use crate::cli::{Global, MembershipArgs, PasswordArgs, UserVerb};
 use crate::command::Answer;
@@ -90,7 +90,7 @@ async fn remove(editor: &Editor<'_>, name: &str, dry_run: bool) -> Result<Answer
     let known = editor.known().await;
     let mut changes = known.notes_of(name, &editor.table);
     changes.push(RightsChange::RemoveUser { user: name.into() });
-    change_with_keys(editor.client, changes).await?;
+    change(editor.client, changes).await?;
     let has_certificates = !has_password || known.valid().any(|it| it.name == name);
     if has_certificates && editor.table.guard.is_none() && !editor.table.denied.contains_key(name) {
         return Err(Fault::no(format!(

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use kvd_api::command::{Command, OpResult, ScheduleChange};
-use kvd_api::protocol::{BACKUP_PROTOCOL, Consistency, Refusal, Request, Response};
+use kvd_api::protocol::{Consistency, Refusal, Request, Response};
 
 use super::dial::ask;
 use super::link::Link;
@@ -26,15 +26,10 @@ impl Client {
     /// Other clients can write meanwhile.
     ///
     /// # Errors
-    /// See [`ClientError`]. `Refused(Unsupported)`: the release of the node does not support
-    /// backups.
+    /// See [`ClientError`].
     pub async fn backup(&self, consistency: Consistency) -> Result<BackupStream, ClientError> {
         let began = Instant::now();
         let mut link = reach_held(self).await?;
-        if link.protocol < BACKUP_PROTOCOL {
-            link.close().await;
-            return Err(ClientError::Refused(Refusal::Unsupported));
-        }
         let timeout = self.options.timeout - self.diagnosis_time();
         let begin = Request::Backup {
             consistency,

@@ -26,8 +26,7 @@ impl Client {
     /// key, which it uses once [`Client::renew_certificate`] brings a certificate for it.
     ///
     /// # Errors
-    /// See [`NodeError`]. A node that is [`NodeError::Older`] takes neither another key nor other
-    /// hosts.
+    /// See [`NodeError`].
     pub async fn prepare_renewal(
         &self,
         node: &NodeReport,

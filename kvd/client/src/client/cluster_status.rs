@@ -6,10 +6,7 @@ use std::time::Duration;
 
 use kvd_api::health::Vitals;
 use kvd_api::memory::MemoryStatus;
-use kvd_api::protocol::{
-    Concern, LINE_PROTOCOL, MemberAddress, Request, Response, SCAN_PROTOCOL, SURVEY_PROTOCOL,
-    two_lines,
-};
+use kvd_api::protocol::{Concern, MemberAddress, Request, Response, two_lines};
 use kvd_api::settings::NodeSettings;
 use kvd_api::status::NodeStatus;
 use tokio::task::JoinSet;
@@ -246,13 +243,13 @@ pub struct Concerns {
     /// Notes about healthy members, such as the expiry of a certificate. Sorted by member.
     pub notes: Vec<Concern>,
     /// The names of the nodes by the name of their line: the history that began with the bootstrap
-    /// of the cluster, or with a recovery. Nodes of older releases are missing.
+    /// of the cluster, or with a recovery.
     pub lines: BTreeMap<String, BTreeSet<String>>,
-    /// The vitals of the nodes by their names. Nodes of older releases are missing.
+    /// The vitals of the nodes by their names.
     pub vitals: BTreeMap<String, Vitals>,
-    /// The memory of the nodes by their names. Nodes of older releases are missing.
+    /// The memory of the nodes by their names.
     pub memory: BTreeMap<String, MemoryStatus>,
-    /// The settings of the nodes by their names. Nodes of older releases are missing.
+    /// The settings of the nodes by their names. Nodes of release 0.1.4 are missing.
     #[doc(hidden)]
     pub settings: BTreeMap<String, NodeSettings>,
 }
@@ -267,8 +264,7 @@ impl Concerns {
     }
 }
 
-/// Asks these nodes for their [`Concerns`]. Nodes of older releases do not know the request and are
-/// skipped.
+/// Asks these nodes for their [`Concerns`].
 pub(crate) async fn concerns(
     dial: Arc<dyn Dial>,
     targets: Vec<Target>,
@@ -326,33 +322,21 @@ async fn ask_concerns(
     cluster: Option<u32>,
 ) -> Option<Concerns> {
     let (mut link, greeting) = reach(&*dial, target, cluster).await.ok()?;
-    if link.protocol < SCAN_PROTOCOL {
-        link.close().await;
-        return None;
-    }
     let answer = ask(&mut link, Request::Concerns).await.ok()?;
     let mut lines = BTreeMap::new();
-    if link.protocol >= LINE_PROTOCOL
-        && let Response::Line { name: Some(name) } = ask(&mut link, Request::Line).await.ok()?
-    {
+    if let Response::Line { name: Some(name) } = ask(&mut link, Request::Line).await.ok()? {
         lines.insert(name, [greeting.node.clone()].into());
     }
     let mut vitals = BTreeMap::new();
-    if link.protocol >= SURVEY_PROTOCOL
-        && let Ok(Response::Vitals(told)) = ask(&mut link, Request::Vitals).await
-    {
+    if let Ok(Response::Vitals(told)) = ask(&mut link, Request::Vitals).await {
         vitals.insert(greeting.node.clone(), *told);
     }
     let mut memory = BTreeMap::new();
-    if link.protocol >= Request::Memory.row().protocol
-        && let Ok(Response::Memory(told)) = ask(&mut link, Request::Memory).await
-    {
+    if let Ok(Response::Memory(told)) = ask(&mut link, Request::Memory).await {
         memory.insert(greeting.node.clone(), *told);
     }
     let mut settings = BTreeMap::new();
-    if link.protocol >= Request::Settings.row().protocol
-        && let Ok(Response::Settings(told)) = ask(&mut link, Request::Settings).await
-    {
+    if let Ok(Response::Settings(told)) = ask(&mut link, Request::Settings).await {
         settings.insert(greeting.node, *told);
     }
     link.close().await;

@@ -153,18 +153,13 @@ pub(super) async fn tunnel(mut link: Link, greeting: Greeting, member: u64) -> D
     if node_id == member {
         return Ok(link);
     }
-    let request = Request::Tunnel { member };
-    let found = if link.protocol < request.row().protocol {
-        no_way(&node, format!("{node} runs an older release"))
-    } else {
-        match ask(&mut link, request).await {
-            Ok(Response::Done) => return Ok(link),
-            Ok(Response::Refused(Refusal::NotAuthorised { why })) => {
-                Reachability::CertificateRejected(why)
-            }
-            Ok(other) => no_way(&node, super::direct::refused(other).to_string()),
-            Err(found) => no_way(&node, found.to_string()),
+    let found = match ask(&mut link, Request::Tunnel { member }).await {
+        Ok(Response::Done) => return Ok(link),
+        Ok(Response::Refused(Refusal::NotAuthorised { why })) => {
+            Reachability::CertificateRejected(why)
         }
+        Ok(other) => no_way(&node, super::direct::refused(other).to_string()),
+        Err(found) => no_way(&node, found.to_string()),
     };
     link.close().await;
     Err(found)

@@ -8,7 +8,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use kvd_api::cause::Phrase;
-use kvd_api::protocol::{CLIENT_PROTOCOL, MemberAddress, Request, RequestFrame, Response};
+use kvd_api::protocol::{CLIENT_PROTOCOL, MemberAddress, Refusal, Request, RequestFrame, Response};
 use raft_net::{
     ConnectError, Credentials, FrameReceiver, FrameSender, connect_client, is_port_closed,
 };
@@ -291,8 +291,12 @@ async fn greet(link: &mut Link) -> Result<Greeting, Reachability> {
     })
 }
 
-/// Sends one request and returns the response. The link must not carry other requests.
+/// Sends one request and returns the response. The link must not carry other requests. A request that
+/// the node does not know is refused in its place, because it would close the stream.
 pub(crate) async fn ask(link: &mut Link, body: Request) -> Result<Response, Reachability> {
+    if link.protocol < body.row().protocol {
+        return Ok(Response::Refused(Refusal::Unsupported));
+    }
     link.send(RequestFrame { id: 0, body });
     let frames = link.recv().await.map_err(Reachability::Lost)?;
     let response = frames.into_iter().next().map(|frame| frame.body);

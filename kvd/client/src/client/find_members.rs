@@ -1,6 +1,6 @@
 //! Tells a node at which addresses it may find members.
 
-use kvd_api::protocol::{FIND_PROTOCOL, MemberPlace, Refusal, Request, Response};
+use kvd_api::protocol::{MemberPlace, Refusal, Request, Response};
 use tokio::time::{Instant, timeout_at};
 
 use super::dial::{Greeting, Target, ask, reach};
@@ -13,8 +13,7 @@ impl Client {
     /// [`Client::change_members`].
     ///
     /// # Errors
-    /// No endpoint answers, or the node refuses: a member is unknown, an address is invalid, or the
-    /// release does not know the request.
+    /// No endpoint answers, or the node refuses: a member is unknown, or an address is invalid.
     pub async fn find_members(&self, members: Vec<MemberPlace>) -> Result<Greeting, ClientError> {
         let began = Instant::now();
         let deadline = began + self.options.timeout;
@@ -53,10 +52,7 @@ impl Client {
             node: None,
         };
         let (mut link, greeting) = reach(&*self.dial, target, cluster_of(&self.options)).await?;
-        let answer = match link.protocol < FIND_PROTOCOL {
-            true => Ok(Response::Refused(Refusal::Unsupported)),
-            false => ask(&mut link, request).await,
-        };
+        let answer = ask(&mut link, request).await;
         link.close().await;
         Ok((greeting, answer?))
     }

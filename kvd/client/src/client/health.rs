@@ -20,9 +20,9 @@ pub struct ClusterHealth {
     pub survey: Survey,
     /// The address and the status of each node.
     pub status: ClusterStatus,
-    /// The memory of the nodes by their names. Nodes of older releases are missing.
+    /// The memory of the nodes by their names.
     pub memory: BTreeMap<String, MemoryStatus>,
-    /// The settings of the nodes by their names. Nodes of older releases are missing.
+    /// The settings of the nodes by their names. Nodes of release 0.1.4 are missing.
     #[doc(hidden)]
     pub settings: BTreeMap<String, NodeSettings>,
 }
@@ -115,7 +115,7 @@ impl Client {
         }
     }
 
-    /// The survey of a node that answered. Nodes of older releases make none.
+    /// The survey of a node that answered.
     async fn relayed_survey(&self, status: &ClusterStatus) -> Option<Survey> {
         let node = status.nodes.iter().find(|node| node.status.is_ok())?;
         let answer = self.ask_node(node, Request::Survey).await;

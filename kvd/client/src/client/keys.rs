@@ -101,8 +101,7 @@ impl Client {
     /// How much history the cluster keeps.
     ///
     /// # Errors
-    /// As for [`Client::read`]. A node of release 0.1.0 does not tell: it is refused with
-    /// `OlderMembers`.
+    /// As for [`Client::read`].
     pub async fn history_limits(&self) -> Result<HistoryLimits, ClientError> {
         // The client repeats the request until its own timeout.
         let request = Request::HistoryLimits { timeout_ms: 1_000 };

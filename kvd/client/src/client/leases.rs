@@ -47,15 +47,15 @@ impl Client {
         Ok(Duration::from_millis(ttl_ms))
     }
 
-    /// The setting `limits.leases` of the node in use. `None` for a release that does not tell it.
+    /// The setting `limits.leases` of the node in use.
     #[doc(hidden)]
-    pub async fn lease_limit(&self) -> Result<Option<u64>, ClientError> {
-        match self.request(Call::Other(Request::LeaseLimit)).await {
-            Ok(Response::LeaseLimit { leases }) => Ok(Some(leases)),
-            Ok(_) => Err(unexpected()),
-            Err(ClientError::Refused(refusal)) if refusal.is_for_version() => Ok(None),
-            Err(error) => Err(error),
-        }
+    pub async fn lease_limit(&self) -> Result<u64, ClientError> {
+        let Response::LeaseLimit { leases } =
+            self.request(Call::Other(Request::LeaseLimit)).await?
+        else {
+            return Err(unexpected());
+        };
+        Ok(leases)
     }
 
     /// Ends a lease. Returns how many keys were deleted with it.

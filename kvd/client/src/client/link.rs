@@ -1,5 +1,6 @@
 //! Turns one connection to a node into two channels of frames.
 
+use kvd_api::feature::Feature;
 use kvd_api::protocol::{RequestFrame, ResponseFrame};
 use raft_net::{FrameReceiver, FrameSender};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -25,7 +26,7 @@ pub struct Link {
     incoming: mpsc::Receiver<Arrived>,
     writer: JoinHandle<()>,
     reader: JoinHandle<()>,
-    /// The protocol of the node. Known after its greeting.
+    /// The protocol of the node. Before its greeting, the one that every node speaks.
     pub(crate) protocol: u16,
     /// It does not use the address that was dialled.
     pub(crate) is_detour: bool,
@@ -73,7 +74,7 @@ impl Link {
             incoming,
             writer: tokio::spawn(writer(queued)),
             reader: tokio::spawn(reader(arrived)),
-            protocol: 0,
+            protocol: Feature::BASE.client,
             is_detour: false,
         }
     }

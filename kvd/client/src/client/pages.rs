@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kvd_api::command::RangeQuery;
 use kvd_api::feature::Feature;
-use kvd_api::protocol::{Consistency, ReadSource, Refusal, Request, Response, SCAN_PROTOCOL};
+use kvd_api::protocol::{Consistency, ReadSource, Refusal, Request, Response};
 
 use super::dial::{Target, ask, is_socket, reach};
 use super::key_leases::page_of;
@@ -30,9 +30,6 @@ enum Source {
     Start,
     /// The node at the end of this link keeps the state.
     Held(Link),
-    /// The node belongs to a release that cannot keep a state. Each page shows the state at its own
-    /// time.
-    Loose,
     /// A call has failed or was dropped, so the rest is missing.
     Cut,
     End,
@@ -73,13 +70,6 @@ impl Pages {
         self.leases.as_deref()
     }
 
-    /// Whether pages may show different states, because the nodes belong to a release that cannot
-    /// keep one.
-    #[must_use]
-    pub fn may_differ(&self) -> bool {
-        matches!(self.source, Source::Loose)
-    }
-
     /// Returns the next page; `None` after the last one.
     ///
     /// # Errors
@@ -97,10 +87,6 @@ impl Pages {
             }
             Source::Cut => return Err(cut()),
             Source::Start => self.first().await?,
-            Source::Loose => {
-                self.source = Source::Loose;
-                self.read().await?
-            }
             Source::Held(mut link) => {
                 let page = self.scan(&mut link, ReadSource::NextPage).await?;
                 self.source = Source::Held(link);
@@ -130,11 +116,6 @@ impl Pages {
             return Ok(page);
         }
         let mut link = reach_held(&self.client).await?;
-        if link.protocol < SCAN_PROTOCOL {
-            link.close().await;
-            self.source = Source::Loose;
-            return Ok(page);
-        }
         let page = self.scan(&mut link, ReadSource::FirstPage).await?;
         self.source = Source::Held(link);
         Ok(page)

@@ -23,7 +23,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use kvd_api::cause::{Cause, Limit};
-use kvd_api::command::{Command, Custom, KeyRange, RangeQuery, command_crc};
+use kvd_api::command::{Custom, KeyRange, RangeQuery, command_crc};
 use kvd_api::envelope::SessionRef;
 use kvd_api::history::WatchQuery;
 use kvd_api::protocol::{
@@ -127,18 +127,6 @@ impl Call {
             return Ok(());
         }
         Err(Limit::Request.too_large(bytes as u64, FRAME_PAYLOAD_BYTES_MAX as u64))
-    }
-
-    /// Replaces a strict transaction by the form that older members know. Returns whether it was one.
-    fn make_lenient(&mut self) -> bool {
-        let (Call::Write { command } | Call::NamedWrite { command, .. }) = self else {
-            return false;
-        };
-        let Some(lenient) = Command::decode(command).ok().and_then(|it| it.lenient()) else {
-            return false;
-        };
-        *command = lenient.encode();
-        true
     }
 
     /// Whether the request may have taken effect if an attempt was not answered.
@@ -566,9 +554,7 @@ impl Requests {
         }
         let may_move =
             matches!(request.call, Call::Watch { .. }) && request.attempts < WATCH_ATTEMPTS;
-        if refusal.is_for_version() && request.call.make_lenient()
-            || refusal.is_sessions_full() && !open && self.make_bare(ticket)
-        {
+        if refusal.is_sessions_full() && !open && self.make_bare(ticket) {
             return Step::Later;
         }
         let has_waited_in_vain = matches!(

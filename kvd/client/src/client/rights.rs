@@ -45,19 +45,14 @@ impl Client {
         let Response::Rights(mut table) = self.request(call).await? else {
             return Err(unexpected());
         };
-        table.guard = match self
-            .request(Call::Other(Request::Guard {
-                consistency,
-                timeout_ms,
-            }))
-            .await
-        {
-            Ok(Response::Guard(guard)) => guard.map(|it| *it),
-            Ok(_) => return Err(unexpected()),
-            // Beside such a member, the table has none.
-            Err(ClientError::Refused(refusal)) if refusal.is_for_version() => None,
-            Err(error) => return Err(error),
+        let call = Call::Other(Request::Guard {
+            consistency,
+            timeout_ms,
+        });
+        let Response::Guard(guard) = self.request(call).await? else {
+            return Err(unexpected());
         };
+        table.guard = guard.map(|guard| *guard);
         table.holds_users = self.holds_users().await?;
         Ok(*table)
     }
@@ -67,7 +62,7 @@ impl Client {
         match self.request(Call::Other(Request::HoldsUsers)).await {
             Ok(Response::HoldsUsers(holds_users)) => Ok(holds_users),
             Ok(_) => Err(unexpected()),
-            // The rule begins only when no member is this old.
+            // The rule begins only when no member runs release 0.1.4.
             Err(ClientError::Refused(refusal)) if refusal.is_for_version() => Ok(false),
             Err(error) => Err(error),
         }
@@ -95,11 +90,9 @@ impl Client {
             consistency: Consistency::Local,
             timeout_ms: ATTEMPT_MS,
         };
-        table.guard = match self.ask_node(node, request).await {
-            Ok(Response::Guard(guard)) => guard.map(|it| *it),
-            Ok(answer) => return Err(refused(answer)),
-            Err(NodeError::Older) => None,
-            Err(error) => return Err(error),
+        table.guard = match self.ask_node(node, request).await? {
+            Response::Guard(guard) => guard.map(|guard| *guard),
+            answer => return Err(refused(answer)),
         };
         Ok(*table)
     }
@@ -129,27 +122,23 @@ impl Client {
             key: KeyRange::Key(key),
             timeout_ms: ATTEMPT_MS,
         };
-        match self.request(Call::Other(request)).await {
-            Ok(Response::Authored(found)) => Ok(found.map(|it| *it)),
-            Ok(_) => Err(unexpected()),
-            Err(ClientError::Refused(refusal)) if refusal.is_for_version() => Ok(None),
-            Err(error) => Err(error),
-        }
+        let Response::Authored(found) = self.request(Call::Other(request)).await? else {
+            return Err(unexpected());
+        };
+        Ok(found.map(|found| *found))
     }
 
-    /// The records of imports from etcd, as in [`Response::Imports`]. Older releases keep none.
+    /// The records of imports from etcd, as in [`Response::Imports`].
     #[doc(hidden)]
     pub async fn imports(&self) -> Result<Option<Vec<kvd_api::etcd::Import>>, ClientError> {
         let request = Request::Imports {
             consistency: Consistency::Linearizable,
             timeout_ms: ATTEMPT_MS,
         };
-        match self.request(Call::Other(request)).await {
-            Ok(Response::Imports(imports)) => Ok(imports),
-            Ok(_) => Err(unexpected()),
-            Err(ClientError::Refused(refusal)) if refusal.is_for_version() => Ok(Some(Vec::new())),
-            Err(error) => Err(error),
-        }
+        let Response::Imports(imports) = self.request(Call::Other(request)).await? else {
+            return Err(unexpected());
+        };
+        Ok(imports)
     }
 
     /// Asks whether this client may read or write some keys. It costs a write, and touches no key.

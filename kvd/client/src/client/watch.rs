@@ -46,7 +46,7 @@ pub struct Revision {
     /// The changed keys, each one once, in the order of the writes.
     pub changes: Vec<KeyChange>,
     /// Who has made the revision, and when. `None` without [`Watch::with_authors`], and if a member
-    /// ran an older release at that time.
+    /// ran release 0.1.0 at that time.
     pub authorship: Option<Authorship>,
 }
 
@@ -145,19 +145,9 @@ impl Client {
     /// # Errors
     /// As for [`Client::read`].
     pub async fn oldest_revision(&self) -> Result<u64, ClientError> {
-        match self.beginning_of_history(KeyRange::EMPTY).await {
-            // An older release wants a key, and has no roles that could forbid one.
-            Err(ClientError::Refused(Refusal::BadRequest { .. })) => {
-                self.beginning_of_history(KeyRange::Key("?".into())).await
-            }
-            oldest => oldest,
-        }
-    }
-
-    /// No history begins at revision 0, so the refusal of such a watch names its beginning.
-    async fn beginning_of_history(&self, range: KeyRange) -> Result<u64, ClientError> {
+        // No history begins at revision 0, so the refusal of such a watch names its beginning.
         let call = Call::Watch {
-            query: WatchQuery::new(range, Position::at(0)),
+            query: WatchQuery::new(KeyRange::EMPTY, Position::at(0)),
             wait: PAST_POLL,
             with_authors: false,
             counted: Arc::default(),
@@ -281,14 +271,11 @@ impl Watch {
             return SyncFuture::new(present(client, beginning.clone()));
         }
         let wait = until.map_or(POLL, |_| PAST_POLL);
-        let (has_begun, mut with_authors) = (self.has_begun, self.with_authors);
+        let has_begun = self.has_begun;
+        let with_authors = self.with_authors;
         SyncFuture::new(async move {
             loop {
                 match poll_node(&client, query.clone(), wait, with_authors).await {
-                    // The node is older. The next request may reach a newer one, and asks again.
-                    Err(ClientError::Refused(Refusal::OlderMembers { .. })) if with_authors => {
-                        with_authors = false;
-                    }
                     // Each request competes for its place anew, and newcomers must not end a watch.
                     Err(ClientError::Refused(Refusal::Overloaded { .. })) if has_begun => {
                         tokio::time::sleep(FULL_PAUSE).await;

@@ -171,14 +171,13 @@ fn without_nodes_only_more_pods_and_more_memory_pass() {
 }
 
 #[test]
-fn release_of_0_1_2_upgrades_in_place() {
+fn release_of_0_1_4_upgrades_in_place() {
     on_kubernetes(4, || {
-        shell("helm install kvd old/deploy/helm --set image=kvd:0.1.2,storage=1Gi --wait").ok();
+        shell("helm install kvd old/deploy/helm --set image.tag=0.1.4,storage=1Gi --wait").ok();
         issue_certificate("kvd");
         let (writer, before) = (Writer::start("kvd"), secret());
         shell("helm upgrade kvd deploy/helm --reuse-values --wait").ok();
         writer.settle(3);
-        assert!(history_has_the_secret());
         assert_refused(
             &upgrade("metrics.enabled=true"),
             "and metrics need the image",
@@ -213,11 +212,11 @@ fn subchart_leaves_the_service_of_its_parent_and_keeps_an_old_name() {
         Writer::of_declared_client("shop-kvd").finish();
 
         shell("rm -r shop/charts/kvd; cp -r old/deploy/helm shop/charts/kvd").ok();
-        shell("helm install prod ./shop --set replicaCount=0,kvd.replicas=1 --wait").ok();
+        shell("helm install prod ./shop --set replicaCount=0,kvd.replicas=1,kvd.fullnameOverride=prod --wait").ok();
         issue_certificate("prod");
         let writer = Writer::start("prod");
         shell("rm -r shop/charts/kvd; cp -r deploy/helm shop/charts/kvd").ok();
-        shell("helm upgrade prod ./shop --wait").ok();
+        shell("helm upgrade prod ./shop --set replicaCount=0,kvd.replicas=1 --wait").ok();
         writer.settle(1);
         // As in a recovery.
         shell(

@@ -5,10 +5,11 @@ use std::time::Duration;
 use kvd::client::Client;
 use kvd::kv::command::{Command, KeyRange, Op};
 use kvd_tests::{PATIENCE, binaries, client_options, eventually, open_runtime};
+use test_tier::{need_long, skip};
 
 use super::disks::with_own_mounts;
 use super::{Small, VALUE_BYTES};
-use crate::released::with_each_0_1_0;
+use crate::released::with_0_1_4;
 
 /// Writes in flight: more than a segment holds, so that followers get entries that do not fit.
 const IN_FLIGHT: usize = 64;
@@ -167,14 +168,13 @@ fn nodes_that_are_killed_while_they_free_space_lose_nothing() {
     });
 }
 
-/// The release has kept no room for a snapshot, so nearly all keys must go.
 #[test]
 fn disks_that_a_release_has_filled_get_their_room_back_after_the_upgrade() {
+    if let Err(missing) = need_long() {
+        return skip(&missing);
+    }
     // The release is built first, because cargo has no network in the namespaces.
-    with_each_0_1_0(|release| {
-        if release.is_first() {
-            return; // It does not tell clients that its disks are full.
-        }
+    with_0_1_4(|release| {
         with_own_mounts(|| {
             let mut small = Small::start_with(&release.programs);
             small.fill_with_keys();

@@ -7,10 +7,10 @@ use std::time::Duration;
 use kvd_api::names::is_same_client;
 use kvd_api::protocol::Consistency;
 use kvd_api::rights::{Denial, Denials, RightsChange, RightsRefusal, RightsTable};
-use kvd_client::client::{Client, ClientError, ClusterStatus, NodeError, NodeReport};
+use kvd_client::client::{Client, ClientError, NodeError, NodeReport};
 use serde_json::Value;
 
-use super::denials::{NoTable, is_denied, name_of, newest_table, read_files, read_table};
+use super::denials::{is_denied, name_of, newest_table, read_files};
 use super::files::clients_in;
 use crate::cli::{AllowArgs, Global};
 use crate::command::Answer;
@@ -100,7 +100,7 @@ async fn allow(
             .into_iter()
             .chain(certificate.and_then(Certificate::key_entry)),
     );
-    let table = present_table(client, &status, &mut allowed).await?;
+    let table = present_table(client, &mut allowed).await?;
     let successor = match &args.file {
         Some(file) => Some(successor_in(file, &args.who, client, &known, table.as_ref()).await?),
         None => None,
@@ -167,7 +167,7 @@ async fn successor_in(
         _ if is_refused => "the nodes refuse it for its end, its CA or a revocation list",
         _ if new.name != name => "--file goes with the name, not with the serial number",
         _ if new.ends_within(Duration::ZERO) => "it has expired",
-        None => "the cluster has no quorum, or a member runs an older release",
+        None => "the cluster has no quorum",
         Some(table) if new.denial(&Denials::of(table.denial_entries())) == Some(Denial::Key) => {
             "it is revoked; have a certificate issued for a new key"
         }
@@ -202,14 +202,12 @@ fn is_older(certificate: &Certificate, table: &RightsTable) -> bool {
 /// Without a quorum there is no table, but the files can still be changed.
 async fn present_table(
     client: &Client,
-    status: &ClusterStatus,
     allowed: &mut Allowance,
 ) -> Result<Option<RightsTable>, Fault> {
-    match read_table(client, status).await {
+    match client.rights(Consistency::Linearizable).await {
         Ok(table) => return Ok(Some(table)),
-        Err(NoTable::Older(_)) => {}
-        Err(NoTable::Failed(error @ ClientError::NotAuthorised { .. })) => return Err(error.into()),
-        Err(NoTable::Failed(error)) => allowed.table_error = Some(error.to_string()),
+        Err(error @ ClientError::NotAuthorised { .. }) => return Err(error.into()),
+        Err(error) => allowed.table_error = Some(error.to_string()),
     }
     Ok(None)
 }

@@ -85,9 +85,8 @@ pub(crate) async fn issue(
 ) -> Result<RightsTable, Fault> {
     impatiently(&session?, global, async |client| {
         let rights = read_table(client, std::slice::from_ref(facts)).await?;
-        table::change_with_keys(client, notes(facts).collect())
-            .await
-            .map(|_| rights)
+        table::change(client, notes(facts).collect()).await?;
+        Ok(rights)
     })
     .await
 }
@@ -106,11 +105,7 @@ pub(super) async fn renewals(
         let all = Vec::from_iter(renewals.iter().map(|it| it.facts.clone()));
         let denials = Denials::of(read_table(client, &all).await?.denial_entries());
         for renewal in renewals {
-            if !table::change_with_keys(client, renewal.changes(&denials, revokes_old_keys)).await?
-                && revokes_old_keys
-            {
-                return Err(Fault::no("a member runs a release that cannot revoke keys"));
-            }
+            table::change(client, renewal.changes(&denials, revokes_old_keys)).await?;
         }
         Ok(())
     })

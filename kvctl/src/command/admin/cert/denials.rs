@@ -1,45 +1,14 @@
 //! Reads who is revoked: from the replicated table, and from the file `deny` of each node.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use kvd_api::names::is_same_client;
 use kvd_api::protocol::{Consistency, Refusal};
 use kvd_api::rights::RightsTable;
-use kvd_client::client::{Client, ClientError, ClusterStatus, NodeError, NodeReport};
+use kvd_client::client::{Client, ClusterStatus, NodeError, NodeReport};
 
 pub(super) use crate::command::rights::known::{answering, name_of};
 use crate::output::Printer;
-
-/// Why the table cannot be used.
-pub(super) enum NoTable {
-    /// This member runs a release without it, so the table is empty.
-    Older(String),
-    Failed(ClientError),
-}
-
-impl fmt::Display for NoTable {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            NoTable::Older(name) => write!(f, "{name} runs an older release of kvd"),
-            NoTable::Failed(error) => error.fmt(f),
-        }
-    }
-}
-
-/// The table with every change that was acknowledged.
-pub(super) async fn read_table(
-    client: &Client,
-    status: &ClusterStatus,
-) -> Result<RightsTable, NoTable> {
-    for node in answering(status) {
-        if client.rights_of_node(node, Consistency::Local).await == Err(NodeError::Older) {
-            return Err(NoTable::Older(name_of(node)));
-        }
-    }
-    let table = client.rights(Consistency::Linearizable).await;
-    table.map_err(NoTable::Failed)
-}
 
 /// Each entry of the files that can be read, with the nodes that have it.
 pub(super) async fn read_files(
@@ -74,8 +43,8 @@ pub(super) async fn newest_table(
     while let Some(node) = nodes.pop() {
         match client.rights_of_node(node, Consistency::Local).await {
             Ok(rights) => return rights,
-            // Beside such a member, the table is empty. Only administrators may read it.
-            Err(NodeError::Older | NodeError::Refused(Refusal::NotAuthorised { .. })) => break,
+            // Only administrators may read it.
+            Err(NodeError::Refused(Refusal::NotAuthorised { .. })) => break,
             Err(why) if nodes.is_empty() => printer.note(format_args!(
                 "warning: issued and revoked clients are not known: {}: {why}",
                 name_of(node)

@@ -159,7 +159,7 @@ async fn store_with_rights(
     let mut changes = grant.changes(&before.map_err(no_files)?);
     changes.extend(announce::notes(&issued.facts));
     issued.store()?;
-    if let Err(fault) = table::change_with_keys(client, changes).await {
+    if let Err(fault) = table::change(client, changes).await {
         issued.remove()?;
         return Err(no_files(fault));
     }

@@ -11,7 +11,7 @@ use kvd_api::health::TrustedAuthority;
 use kvd_api::protocol::Consistency;
 use kvd_api::rights::{CHANGES_MAX, RightsChange};
 use kvd_client::client::{
-    CertificateFiles, Client, ClusterHealth, ClusterStatus, NodeError, NodeReport, Reachability,
+    CertificateFiles, Client, ClusterHealth, ClusterStatus, NodeReport, Reachability,
 };
 use raft_net::Credentials;
 use raft_net::pki::{CertificateFacts, Validity, read_certificate};
@@ -312,22 +312,16 @@ impl Retirement<'_> {
     }
 
     async fn drop_others(&self) -> Result<(), Fault> {
-        let (new, removals) = (self.authorities.newest(), self.removals()?);
-        let noted = removals.iter().cloned().map(RightsChange::NoteTrust);
+        let new = self.authorities.newest();
+        let noted = self.removals()?.into_iter().map(RightsChange::NoteTrust);
         let noted = std::iter::once(RightsChange::ForgetTrust).chain(noted);
         if let Err(why) = note(self.client, noted.collect()).await {
             self.session.printer.note(not_noted(&why));
         }
         for (name, node) in self.members {
             let signature = new.sign_trust_only()?.into();
-            match self.client.trust_only(node, new.own_pem(), signature).await {
-                Err(NodeError::Older) => {
-                    for removal in &removals {
-                        tell_all(removal, self.client, &vec![(*name, *node)]).await?;
-                    }
-                }
-                told => told.map_err(|error| fault_of(name, &error))?,
-            }
+            let told = self.client.trust_only(node, new.own_pem(), signature).await;
+            told.map_err(|error| fault_of(name, &error))?;
         }
         Ok(())
     }
@@ -382,10 +376,6 @@ impl Retirement<'_> {
             match self.client.authorities(node).await {
                 Ok(trusted) if trusted == new => {}
                 Ok(trusted) => return Err(still_trusts(name, &trusted)),
-                Err(NodeError::Older) => self.session.printer.note(format_args!(
-                    "warning: {name} runs an older release, so it may trust further CAs; \
-                     check that its tls/ca.pem has one certificate"
-                )),
                 Err(error) => return Err(again(fault_of(name, &error))),
             }
         }

@@ -9,12 +9,12 @@ mod target;
 
 use kvd_api::names::check_client_or_serial;
 use kvd_api::protocol::Consistency;
-use kvd_api::rights::{RightsChange, RightsRefusal};
-use kvd_client::client::{CertificateFiles, Client, ClientError, ClusterStatus, NodeReport};
+use kvd_api::rights::RightsRefusal;
+use kvd_client::client::{CertificateFiles, Client, ClusterStatus, NodeReport};
 use serde_json::Value;
 
 use self::target::Target;
-use super::denials::{name_of, read_table};
+use super::denials::name_of;
 use crate::cli::{Global, RevokeArgs};
 use crate::command::Answer;
 use crate::command::confirm::{confirm, name_cluster};
@@ -99,7 +99,7 @@ impl Revoker<'_> {
         };
         // Each node is reported with the reason for a text that cannot be a client.
         if self.check_spelling().is_ok() {
-            let table = read_table(client, self.status).await;
+            let table = client.rights(Consistency::Linearizable).await;
             if let Ok(table) = &table {
                 revoked.copied = self.missing_in(table).await;
             }
@@ -150,21 +150,23 @@ impl Revoker<'_> {
     /// Writes the table, unless an obstacle is known, and says what is left to do.
     async fn replicate(&self, known: Option<String>, revoked: &mut Revoked) -> Result<(), Fault> {
         let obstacle = match known {
-            None if !self.args.dry_run => match self.write_table().await {
-                Ok(Ok(())) => None,
-                Ok(Err(refusal @ RightsRefusal::LocksOut(_))) => {
-                    return Err(Fault::usage(refusal).with_known("nothing was changed"));
+            None if !self.args.dry_run => {
+                match self.client.change_rights(self.target.changes.clone()).await {
+                    Ok(Ok(())) => None,
+                    Ok(Err(refusal @ RightsRefusal::LocksOut(_))) => {
+                        return Err(Fault::usage(refusal).with_known("nothing was changed"));
+                    }
+                    Ok(Err(refusal)) => {
+                        revoked.copied.clear();
+                        revoked.is_forced = false;
+                        revoked.incomplete = Some(format!(
+                            "only deny files get the revocation: {refusal}; kvctl cert allow NAME frees an entry"
+                        ));
+                        return Ok(());
+                    }
+                    Err(error) => Some(error.to_string()),
                 }
-                Ok(Err(refusal)) => {
-                    revoked.copied.clear();
-                    revoked.is_forced = false;
-                    revoked.incomplete = Some(format!(
-                        "only deny files get the revocation: {refusal}; kvctl cert allow NAME frees an entry"
-                    ));
-                    return Ok(());
-                }
-                Err(error) => Some(error.to_string()),
-            },
+            }
             known => known,
         };
         revoked.is_replicated = obstacle.is_none();
@@ -176,23 +178,11 @@ impl Revoker<'_> {
                 write_stderr(&format!(
                     "warning: the revocation is not replicated: {why}\n  Only the deny files of the \
                      nodes that answer get it. Other nodes, and backups, lack it.\n  Run the command \
-                     again when the cluster has a quorum and all members are upgraded.\n"
+                     again when the cluster has a quorum.\n"
                 ));
             }
         }
         Ok(())
-    }
-
-    async fn write_table(&self) -> Result<Result<(), RightsRefusal>, ClientError> {
-        let deny = vec![RightsChange::Deny {
-            who: self.args.who.clone(),
-        }];
-        match self.client.change_rights(self.target.changes.clone()).await {
-            Err(ClientError::Refused(refusal)) if refusal.is_for_version() => {
-                self.client.change_rights(deny).await
-            }
-            answer => answer,
-        }
     }
 
     /// Makes sure that one node refuses the client. A node that cannot catch up with the table gets

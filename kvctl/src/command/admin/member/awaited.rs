@@ -70,7 +70,7 @@ pub(super) async fn check_never_started(
     for node in status.nodes.iter().filter(|node| node.status.is_ok()) {
         match client.has_met(node, id).await {
             Ok(met) => has_run |= met || node.id == Some(id),
-            Err(NodeError::Older | NodeError::Unreachable(_)) => continue,
+            Err(NodeError::Unreachable(_)) => continue,
             Err(error) => return Err(refusal(name, &format!("may have run: {error}"))),
         }
         let is_voter = |it: &MemberLine| Some(it.address.id) == node.id && !is_learner(it);
@@ -80,10 +80,7 @@ pub(super) async fn check_never_started(
     match (has_run, voters_asked * 2 > voters) {
         (true, _) => Err(refusal(name, "has run")),
         (false, true) => Ok(()),
-        (false, false) => Err(refusal(
-            name,
-            "may have run: most voters do not answer, or run an older release of kvd",
-        )),
+        (false, false) => Err(refusal(name, "may have run: most voters do not answer")),
     }
 }
 

@@ -28,10 +28,8 @@ pub(super) async fn set(
     printer: &Printer,
 ) -> Result<(), Fault> {
     match change(client, opening(member, ttl)).await {
-        // A leader of an older release cannot read the command.
-        Err(ClientError::Refused(
-            why @ (Refusal::OlderMembers { .. } | Refusal::BadRequest { .. }),
-        )) => {
+        // Before its first write, a leader of 0.1.4 must hear the release of every member.
+        Err(ClientError::Refused(why @ Refusal::OlderMembers { .. })) => {
             printer.note(format_args!(
                 "warning: only kvd join checks the expiry of this token, because a member may run \
                  an older release ({why})"
@@ -50,7 +48,7 @@ pub(super) async fn set_for_learner(
 ) -> Result<(), Fault> {
     let MemberAddress { name, address, .. } = member;
     match change(client, opening(member.clone(), ttl)).await {
-        // Before its first write, a cluster must hear the release of every member, also of this one.
+        // Before its first write, a leader of 0.1.4 must hear the release of every member, also of this one.
         Err(ClientError::Refused(why @ Refusal::OlderMembers { .. })) => Err(Fault::new(
             ExitCode::Refused,
             format!("the cluster cannot keep the expiry of this token ({why})"),
@@ -85,12 +83,11 @@ async fn change(client: &Client, change: RightsChange) -> Result<Result<(), Faul
     }))
 }
 
-/// The tokens that the cluster knows. Only administrators may see them, and older releases keep
-/// none.
+/// The tokens that the cluster knows. Only administrators may see them.
 pub(super) async fn tokens(client: &Client) -> Result<Tokens, Fault> {
     match client.rights(Consistency::Local).await {
         Ok(table) => Ok(table.join_tokens),
-        Err(ClientError::Refused(_) | ClientError::NotAuthorised { .. }) => Ok(Tokens::new()),
+        Err(ClientError::NotAuthorised { .. }) => Ok(Tokens::new()),
         Err(error) => Err(error.into()),
     }
 }

@@ -13,7 +13,7 @@ use kvd_api::rights::Denials;
 use kvd_api::wording::{agreeing, counted};
 use kvd_client::bootstrap::{self, Extras};
 use kvd_client::bundle::{Bundle, JoinTerms, RevokedTerms};
-use kvd_client::client::{Client, ClientOptions, ClusterStatus, MemberList, NodeError};
+use kvd_client::client::{Client, ClientOptions, ClusterStatus, MemberList};
 use raft_net::ClusterId;
 
 use super::hosts;
@@ -284,15 +284,10 @@ pub(super) async fn terms(session: &Session, new: &[NewNode]) -> Result<JoinTerm
         .into_iter()
         .filter(|(_, it)| it.status.is_ok())
     {
-        match client.deny_list(node).await {
-            Ok(entries) => denied.extend(entries),
-            Err(error @ NodeError::Older) => {
-                session.printer.note(format_args!(
-                    "note: the deny list of {name} is not copied: {error}"
-                ));
-            }
-            Err(error) => return Err(fault_of(name, &error).with_known("nothing was changed")),
-        }
+        let entries = client.deny_list(node).await;
+        denied.extend(
+            entries.map_err(|error| fault_of(name, &error).with_known("nothing was changed"))?,
+        );
     }
     let mut names = new.iter().map(|node| node.member().name);
     if let Some(name) = names.find(|name| denied.contains(name)) {
@@ -322,12 +317,10 @@ async fn revoked(client: &Client, status: &ClusterStatus) -> Result<Option<Revok
     let Some((node, newest)) = answers.max_by_key(|(_, it)| it.last_applied) else {
         return Ok(None);
     };
-    let table = match client.rights_of_node(node, Consistency::Local).await {
-        Ok(table) => table,
-        // Beside such a member, the table is empty.
-        Err(NodeError::Older) => return Ok(None),
-        Err(error) => return Err(fault_of(&newest.name, &error).with_known("nothing was changed")),
-    };
+    let table = client
+        .rights_of_node(node, Consistency::Local)
+        .await
+        .map_err(|error| fault_of(&newest.name, &error).with_known("nothing was changed"))?;
     let mut revoked = RevokedTerms::default();
     revoked.index = newest.last_applied;
     revoked.entries = table.denial_entries().into_iter().collect();

@@ -1,10 +1,8 @@
 //! `kvctl member add --token`: adds nodes whose bundles are lines of text.
 //!
-//! The end of a token is in the token, for `kvd join`, and in the cluster, which enforces it. Older
-//! releases do not keep it, so `--tokens` also finds it in the directory `tokens` beside the contexts.
+//! The end of a token is in the token, for `kvd join`, and in the cluster, which enforces it.
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use kvd_api::members::MemberState;
@@ -18,7 +16,7 @@ use super::{Changed, awaited, expiry, likeness, new_node};
 use crate::cli::{Global, NewNodeArgs};
 use crate::command::Answer;
 use crate::command::table::table;
-use crate::connect::{Session, contexts_file};
+use crate::connect::Session;
 use crate::document::Document as _;
 use crate::document::members::{OpenToken, TokenCreated, Tokens};
 use crate::exit::ExitCode;
@@ -171,11 +169,6 @@ fn print(
     terms.expires_s = Some(since_1970.as_secs());
     let token = bundle.to_token(&terms)?;
     let expires = humantime::format_rfc3339_seconds(end).to_string();
-    if let Err(why) = store_expiry(bundle.node_id, &expires) {
-        printer.note(format_args!(
-            "note: member list --tokens will not show the expiry: {why}"
-        ));
-    }
     printer.note(format_args!(
         "This token is a secret. On the new machine, before {expires}, run kvd join --token - --start and paste it"
     ));
@@ -186,23 +179,6 @@ fn print(
         expires,
     };
     Ok(Answer::done(Sentence { text: token, facts }))
-}
-
-fn expiry_dir() -> Result<PathBuf, Fault> {
-    Ok(contexts_file()?.with_file_name("tokens"))
-}
-
-fn store_expiry(node: u64, expires: &str) -> Result<(), String> {
-    let dir = expiry_dir().map_err(|fault| fault.what)?;
-    let stored = fs::create_dir_all(&dir)
-        .and_then(|()| fs::write(dir.join(format!("{node:016x}")), expires));
-    stored.map_err(|error| format!("{}: {error}", dir.display()))
-}
-
-/// `None` for a node that got a bundle, or whose token was made on another machine.
-fn read_expiry(node: u64) -> Option<SystemTime> {
-    let text = fs::read_to_string(expiry_dir().ok()?.join(format!("{node:016x}"))).ok()?;
-    humantime::parse_rfc3339(&text).ok()
 }
 
 /// The members that have never voted and do not answer.
@@ -223,9 +199,7 @@ pub(super) async fn list(client: &Client) -> Result<Answer, Fault> {
     for MemberLine { address, .. } in awaited {
         let token = tokens.get(&address.id);
         if token.is_none_or(|token| !token.is_expired) {
-            let end = token
-                .map(expiry::end_of)
-                .or_else(|| read_expiry(address.id));
+            let end = token.map(expiry::end_of);
             rows.push(OpenToken::new(address.name, address.address, end));
         }
     }

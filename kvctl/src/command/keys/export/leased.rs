@@ -36,11 +36,7 @@ impl Leased {
         if consistency == Consistency::Local {
             return Ok(Leased::default());
         }
-        let mut leases = match all_leases(client).await {
-            // Such a cluster has no leases.
-            Err(ClientError::Refused(Refusal::OlderMembers { .. })) => Vec::new(),
-            listed => listed?,
-        };
+        let mut leases = all_leases(client).await?;
         leases.retain(|lease| lease.keys > 0);
         Ok(Leased {
             leases: leases.iter().map(|lease| lease.id).collect(),

@@ -8,7 +8,7 @@ use kvd_api::command::{Command, KeyRange, KeyValue, Op, RangeQuery, Txn};
 use kvd_api::limits::CommandLimits;
 use kvd_api::nested;
 use kvd_api::protocol::Consistency;
-use kvd_client::client::{Client, ClientError};
+use kvd_client::client::Client;
 use kvd_etcd_proto::KeyValue as EtcdItem;
 
 use super::copy::VALUES_PER_READ;
@@ -21,7 +21,6 @@ use crate::cli::EtcdArgs;
 use crate::command::{all_leases, shown};
 use crate::exit::ExitCode;
 use crate::fault::Fault;
-use crate::output::Printer;
 
 /// What an import would do.
 pub(super) struct Inspection {
@@ -128,11 +127,8 @@ pub(super) async fn check_auth(source: &Source, client: &Client) -> Result<(), F
     if !source.has_auth().await? {
         return Ok(());
     }
-    match client.rights(Consistency::Linearizable).await {
-        Ok(table) if table.is_enabled => return Ok(()),
-        Ok(_) => {}
-        Err(ClientError::Refused(refusal)) if refusal.is_for_version() => {}
-        Err(error) => return Err(error.into()),
+    if client.rights(Consistency::Linearizable).await?.is_enabled {
+        return Ok(());
     }
     let what = "etcd has auth on and the cluster has it off, so more clients could use the keys";
     Err(Fault::new(ExitCode::Refused, what)
@@ -225,12 +221,8 @@ async fn check_memory(growth: u64, client: &Client) -> Result<(), Fault> {
 
 /// Fails unless the cluster can grant the lease with which an import recognises it. Otherwise that
 /// grant would be repeated until its timeout.
-pub(super) async fn check_free_lease(client: &Client, printer: Printer) -> Result<(), Fault> {
-    let Some(limit) = client.lease_limit().await? else {
-        printer
-            .note("note: limits.leases is not checked, because the leader runs an older release");
-        return Ok(());
-    };
+pub(super) async fn check_free_lease(client: &Client) -> Result<(), Fault> {
+    let limit = client.lease_limit().await?;
     check_lease_count(all_leases(client).await?.len() + 1, limit)
         .map_err(|fault| fault.with_known("an import needs one lease for itself"))
 }
@@ -242,8 +234,7 @@ async fn check_leases(
 ) -> Result<(), Fault> {
     let is_new = |id: &&i64| !present.contains(&id.cast_unsigned());
     let needed = present.len() + of_etcd.iter().filter(is_new).count();
-    let limit = client.lease_limit().await?;
-    limit.map_or(Ok(()), |limit| check_lease_count(needed, limit))
+    check_lease_count(needed, client.lease_limit().await?)
 }
 
 fn check_lease_count(needed: usize, limit: u64) -> Result<(), Fault> {

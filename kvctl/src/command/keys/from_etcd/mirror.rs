@@ -34,8 +34,6 @@ pub(super) struct Mirror<'a> {
     written: Option<u64>,
     overwrites: bool,
     drops_history: bool,
-    /// All members knew imports when this one began, and so mark its values.
-    is_marked: bool,
     /// During the copy: its revision of etcd, and the first key that may not be written yet.
     copy: Option<(u64, Bytes)>,
 }
@@ -56,7 +54,6 @@ impl<'a> Mirror<'a> {
             written: None,
             overwrites: args.overwrite,
             drops_history: args.drop_history,
-            is_marked: true,
             copy: None,
         }
     }
@@ -98,11 +95,7 @@ impl<'a> Mirror<'a> {
             batch.txn(!self.overwrites),
             !self.overwrites && batch.checked.is_none(),
         );
-        if self.is_marked {
-            Command::Imported { txn, spares_others }
-        } else {
-            txn.into()
-        }
+        Command::Imported { txn, spares_others }
     }
 
     async fn note(
@@ -111,9 +104,6 @@ impl<'a> Mirror<'a> {
         next: Option<Bytes>,
         is_finished: bool,
     ) -> Result<(), Fault> {
-        if !self.is_marked {
-            return Ok(());
-        }
         let import = Import {
             prefix: self.source.prefix().clone(),
             next,
@@ -124,18 +114,9 @@ impl<'a> Mirror<'a> {
             unix_s: unix_s(),
             is_finished,
         };
-        match self
-            .client
-            .write(EtcdChange::NoteImport(import.into()).into())
-            .await
-        {
-            // Without a record, the next import takes every difference for newer data.
-            Err(ClientError::Refused(refusal)) if refusal.is_for_version() => {
-                self.is_marked = false;
-                Ok(())
-            }
-            result => Ok(result.map(drop)?),
-        }
+        let note = EtcdChange::NoteImport(import.into());
+        self.client.write(note.into()).await?;
+        Ok(())
     }
 
     /// Creates the leases that these changes need.

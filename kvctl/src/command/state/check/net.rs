@@ -45,7 +45,7 @@ pub(super) async fn run(client: &Client, session: &Session) -> Result<Vec<Checki
             match judge_link(one, other, &before.survey, &survey) {
                 Some(result) => results.push(result),
                 None => session.printer.note(format_args!(
-                    "warning: the link between {one} and {other} is not checked: neither reports its round trips; they run an older release, or cannot be asked"
+                    "warning: the link between {one} and {other} is not checked: neither reports its round trips; they cannot be asked"
                 )),
             }
         }

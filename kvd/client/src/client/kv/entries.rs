@@ -119,10 +119,6 @@ impl Reader {
             (Err(ClientError::Interrupted { .. }), Some(at)) => return self.past_page(at).await,
             (page, _) => page?,
         };
-        if pages.may_differ() {
-            let why = "the node is too old to keep one revision for them; upgrade it".to_owned();
-            return Err(ClientError::Interrupted { why });
-        }
         let Some(page) = page else { return Ok(None) };
         self.revision = Some(page.result.revision);
         self.query.after = page.result.items.last().map(|item| item.key.clone());

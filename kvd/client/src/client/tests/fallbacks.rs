@@ -1,29 +1,6 @@
 //! Writes that the cluster takes only in a plainer form.
 
-use kvd_api::command::STRICT_VERSION;
-
 use super::*;
-
-#[tokio::test(start_paused = true)]
-async fn transaction_is_sent_in_its_older_form_to_older_members() {
-    let why = kvd_api::DecodeError::NewerVersion { found: 6, known: 5 }.to_string();
-    let older = "n3 may be older".to_owned();
-    for refusal in [Refusal::BadRequest { why }, Refusal::OlderMembers { older }] {
-        let script = move |_: &str, request: &RequestFrame, _: &mut Seen| match &request.body {
-            Request::Write { command, .. } if command[0] == STRICT_VERSION => {
-                refuse(refusal.clone())
-            }
-            _ => done(request),
-        };
-        let (client, seen) = nodes(&["n1"], script)
-            .with_history()
-            .client(&["n1"], |_| {});
-        assert!(client.txn().get("k").run().await.unwrap().succeeded);
-        let seen = seen.lock().unwrap();
-        assert_eq!(seen.writes.len(), 2);
-        assert_eq!(seen.writes[0], seen.writes[1], "one sequence number");
-    }
-}
 
 /// A node without room for sessions, which reacts like this to the first write without one.
 fn full_table(first: fn(&RequestFrame) -> Act) -> (Client, Arc<Mutex<Seen>>) {

@@ -68,7 +68,7 @@ impl Nodes {
 
     /// Lets the nodes know leases and watches.
     pub(super) fn with_history(mut self) -> Nodes {
-        self.protocol = kvd_api::protocol::HISTORY_PROTOCOL;
+        self.protocol = kvd_api::feature::Feature::HISTORY.client;
         self
     }
 

@@ -262,6 +262,30 @@ mod tests {
         assert_eq!(decode(&content, || 0), Ok(record));
     }
 
+    /// Release 0.1.2 has kept every removed member, until the file was full and the node stopped.
+    #[test]
+    fn record_that_is_full_of_removed_members_opens_and_keeps_the_latest() {
+        const ROOM: usize = MirroredFile::<raft_log::OsFs>::CONTENT_BYTES_MAX;
+        // Each of these ids takes ten bytes.
+        let removed: Vec<u64> = (0..ROOM as u64 / 10)
+            .map(|number| u64::MAX - number)
+            .collect();
+        let latest = removed[removed.len() - REMOVED_KEPT..].to_vec();
+        let known = Some(KnownMembers {
+            removed,
+            ..members()
+        });
+        let stored = SecondRecord {
+            first: first(),
+            known,
+        }
+        .converted(77);
+        let mut record = decode(&codec::encode(RECORD_VERSION, &stored), || 0).unwrap();
+        assert_eq!(record, stored);
+        assert!(encode(&mut record).len() <= ROOM);
+        assert_eq!(record.known.unwrap().removed, latest);
+    }
+
     #[test]
     fn newer_version_is_named() {
         let newer = DecodeError::NewerVersion { found: 5, known: 4 };

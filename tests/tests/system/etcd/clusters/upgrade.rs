@@ -1,14 +1,11 @@
 //! Released and new programs in one cluster under etcd's flags.
 
-use std::path::Path;
-
 use kvd_tests::Background;
 use rustix::process::Signal;
 
 use super::peers::{TLS, with_tls};
 use super::{Site, ready, with_site};
-use crate::namespaces::with_namespaces;
-use crate::released::{with_0_1_3, with_each_since_0_1_3};
+use crate::released::with_0_1_4;
 
 const OLD: &str = "./old etcd";
 const NEW: &str = "etcd";
@@ -17,30 +14,21 @@ const NEW: &str = "etcd";
 const WRITER: &str = r#"sh -c 'n=0; until [ -e enough ]; do n=$((n + 1));
     ctl $((n % 3 + 1)) put load/$n v && echo load/$n >>acknowledged; sleep 0.05; done'"#;
 
-/// Runs a test on empty directories with each release as [`OLD`].
-fn with_releases(has_tls: bool, test: fn(&mut Site, &str)) {
-    // The whole test runs again in its namespaces, so it enters them once for all releases.
-    let mut programs = Vec::new();
-    with_each_since_0_1_3(|release| programs.push(release.programs.kvd.clone()));
-    if !programs.is_empty() {
-        with_namespaces(Site::needs, || {
-            for old in &programs {
-                with_old(old, has_tls, test);
-            }
-        });
-    }
-}
-
-fn with_old(old: &Path, has_tls: bool, test: fn(&mut Site, &str)) {
-    let run = |mut site: Site, flags: &str| {
-        site.run(&format!("ln -s {old:?} old"));
-        test(&mut site, &format!("{flags} --initial-cluster-token mixed"));
-    };
-    if has_tls {
-        with_tls(|site| run(site, TLS));
-    } else {
-        with_site(|site| run(site, ""));
-    }
+/// Runs a test on empty directories with the release as [`OLD`].
+fn with_release(has_tls: bool, test: fn(&mut Site, &str)) {
+    // The release is built first, because cargo has no network in the namespaces.
+    with_0_1_4(|release| {
+        let old = &release.programs.kvd;
+        let run = |mut site: Site, flags: &str| {
+            site.run(&format!("ln -s {old:?} old"));
+            test(&mut site, &format!("{flags} --initial-cluster-token mixed"));
+        };
+        if has_tls {
+            with_tls(|site| run(site, TLS));
+        } else {
+            with_site(|site| run(site, ""));
+        }
+    });
 }
 
 fn upgrade_under_a_writer(site: &mut Site, flags: &str) {
@@ -78,12 +66,12 @@ fn upgrade_under_a_writer(site: &mut Site, flags: &str) {
 
 #[test]
 fn cluster_with_plain_peers_is_upgraded_node_by_node() {
-    with_releases(false, upgrade_under_a_writer);
+    with_release(false, upgrade_under_a_writer);
 }
 
 #[test]
 fn cluster_with_tls_is_upgraded_node_by_node() {
-    with_releases(true, upgrade_under_a_writer);
+    with_release(true, upgrade_under_a_writer);
 }
 
 fn found_together(site: &mut Site, flags: &str) -> [Background; 3] {
@@ -97,7 +85,7 @@ fn found_together(site: &mut Site, flags: &str) -> [Background; 3] {
 /// Founders compare sentences with their token, or with a hash of their data.
 #[test]
 fn old_and_new_nodes_found_a_cluster_together_also_from_a_snapshot() {
-    with_releases(false, |site, flags| {
+    with_release(false, |site, flags| {
         let nodes = found_together(site, flags);
         site.run("ctl 1 put a kept; ctl 1 user add ann:secret; ctl 2 snapshot save s");
         drop(nodes);
@@ -112,11 +100,10 @@ fn old_and_new_nodes_found_a_cluster_together_also_from_a_snapshot() {
     });
 }
 
-/// A cluster of two releases replaces a lost volume of either, whichever release leads. A node of
-/// 0.1.3 stores no token.
+/// A cluster of two releases replaces a lost volume of either, whichever release leads.
 #[test]
 fn mixed_cluster_replaces_lost_volumes() {
-    with_releases(false, |site, flags| {
+    with_release(false, |site, flags| {
         let mut nodes = found_together(site, flags).map(Some);
         site.run("ctl 1 put a kept");
         for (n, program) in [(3, NEW), (2, OLD), (1, OLD)] {
@@ -133,34 +120,35 @@ fn mixed_cluster_replaces_lost_volumes() {
     });
 }
 
-fn upgrade_from_https_urls(site: &mut Site, flags: &str) {
-    let flags = format!("{flags} --listen-peer-urls http://10.9.9.{{n}}:2380");
-    site.program = OLD;
-    site.scheme = "https";
-    let mut nodes = site.found(&flags);
-    site.run("ctl 1 put a kept");
-    site.program = NEW;
-    for (n, node) in (1..).zip(&mut nodes) {
-        node.send(Signal::TERM);
-        assert_eq!(node.end(), Some(0));
-        site.scheme = "https";
-        let mut refused = site.spawn(n, &flags);
-        refused.wait_for_note("write http in the URLs");
-        assert_eq!(refused.end(), Some(78));
-        site.scheme = "http";
-        *node = site.start(n, &flags);
-        site.until("ctl 1 endpoint health --cluster");
-        assert_eq!(site.run(&format!("ctl {n} get a")), "a\nkept\n");
-        let id = site.id_of(n);
-        site.run(&format!(
-            "ctl 1 member update {id} --peer-urls http://10.9.9.{n}:2380"
-        ));
-    }
-    site.until("! ctl 1 member list | grep https");
-}
-
-/// 0.1.3 has taken these flags, and asked no peer for a certificate.
+/// The data of 0.1.3 may have such URLs, because that release took them beside a plain listener.
 #[test]
 fn https_urls_beside_a_plain_listener_are_refused_and_http_urls_keep_the_cluster_running() {
-    with_0_1_3(|release| with_old(&release.programs.kvd, false, upgrade_from_https_urls));
+    with_site(|mut site| {
+        let flags = "--listen-peer-urls http://10.9.9.{n}:2380";
+        let mut nodes = site.found(flags);
+        site.run("ctl 1 put a kept");
+        for n in 1..=3 {
+            let id = site.id_of(n);
+            site.run(&format!(
+                "ctl 1 member update {id} --peer-urls https://10.9.9.{n}:2380"
+            ));
+        }
+        for (n, node) in (1..).zip(&mut nodes) {
+            node.send(Signal::TERM);
+            assert_eq!(node.end(), Some(0));
+            site.scheme = "https";
+            let mut refused = site.spawn(n, flags);
+            refused.wait_for_note("write http in the URLs");
+            assert_eq!(refused.end(), Some(78));
+            site.scheme = "http";
+            *node = site.start(n, flags);
+            site.until("ctl 1 endpoint health --cluster");
+            assert_eq!(site.run(&format!("ctl {n} get a")), "a\nkept\n");
+            let id = site.id_of(n);
+            site.run(&format!(
+                "ctl 1 member update {id} --peer-urls http://10.9.9.{n}:2380"
+            ));
+        }
+        site.until("! ctl 1 member list | grep https");
+    });
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use kvd_api::protocol::MemberAddress;
 use kvd_client::bootstrap::{Extras, node_hosts};
-use kvd_client::client::{Client, NodeError, NodeReport};
+use kvd_client::client::{Client, NodeReport};
 use kvd_client::key_pair;
 use raft_net::pki::{Authority, CertificateFacts, Changes, NewKey, Validity, read_certificate};
 use raft_net::{CertificateDer, Identity};
@@ -180,16 +180,8 @@ impl Signer<'_> {
         let renew = async {
             let present = Present::of_node(client, node).await?;
             let mut changes = Changes::default();
-            let new_key = self.replaces_keys;
-            let prepared = client.prepare_renewal(node, new_key).await;
-            match prepared {
-                Err(NodeError::Older) if new_key => {
-                    let outcome = self.deliver(client, node, &present, &changes).await?;
-                    return Ok(outcome.with_note(old_key_stays(&text(NodeError::Older))));
-                }
-                Err(NodeError::Older) => {}
-                prepared => changes.key = prepared.map_err(text)?.key.map(Vec::from),
-            }
+            let prepared = client.prepare_renewal(node, self.replaces_keys).await;
+            changes.key = prepared.map_err(text)?.key.map(Vec::from);
             self.deliver(client, node, &present, &changes).await
         };
         Renewed::new(Owner::of(node), renew.await)
@@ -214,12 +206,7 @@ impl Signer<'_> {
         let present = Present::of_node(client, node).await?;
         let prepared =
             client.prepare_renewal(node, self.replaces_keys || present.facts.has_ed25519_key);
-        let prepared = match prepared.await {
-            Err(NodeError::Older) if !self.replaces_keys => {
-                return self.renew_older(client, node, &present).await;
-            }
-            prepared => prepared.map_err(text)?,
-        };
+        let prepared = prepared.await.map_err(text)?;
         let listeners = prepared.listeners.iter().map(ToString::to_string);
         let further = present.facts.hosts.iter().cloned().chain(listeners);
         let further = further.chain(self.extras.hosts_of(&present.facts.name));
@@ -235,23 +222,6 @@ impl Signer<'_> {
             }
             delivered => delivered,
         }
-    }
-
-    /// An older release takes only a certificate with the same key and names.
-    async fn renew_older(
-        &self,
-        client: &Client,
-        node: &NodeReport,
-        present: &Present,
-    ) -> Result<Outcome, String> {
-        let outcome = self
-            .deliver(client, node, present, &Changes::default())
-            .await?;
-        Ok(outcome.with_note(
-            "it runs an older release of kvd, so its key and its hosts stay as they are. Clients \
-             of the etcd API need a P-256 key and host names: upgrade it, and renew again"
-                .to_owned(),
-        ))
     }
 
     async fn deliver(

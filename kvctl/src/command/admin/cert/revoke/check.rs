@@ -80,7 +80,7 @@ impl Members {
     }
 }
 
-/// Whether any node has seen the client. Nodes of release 0.1.0 cannot tell.
+/// Whether any node has seen the client. `None` if no node tells.
 async fn ask_nodes(who: &str, client: &Client, status: &ClusterStatus) -> Option<bool> {
     let mut seen = None;
     for node in status.nodes.iter().filter(|node| node.status.is_ok()) {

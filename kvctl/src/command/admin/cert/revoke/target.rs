@@ -5,7 +5,7 @@ use std::path::Path;
 
 use kvd_api::rights::{Denial, Issued, RightsChange, RightsTable};
 use kvd_client::client::Greeting;
-use kvd_client::client::{Client, ClusterStatus, NodeError};
+use kvd_client::client::{Client, ClusterStatus};
 
 use crate::cli::RevokeArgs;
 use crate::command::admin::cert::denials::{is_denied, newest_table};
@@ -81,9 +81,7 @@ impl Target {
         let is_current = |it: &&Certificate| {
             !has_own_ca && (!has_client_ca || it.is_in_file || it.authority.is_some())
         };
-        // Beside an older member a name stays revoked, and so do its keys.
-        let is_whole =
-            args.file.is_some() || own().filter(is_current).any(is_meant) || has_older(known);
+        let is_whole = args.file.is_some() || own().filter(is_current).any(is_meant);
         let mut changes = known.notes_of(name, table);
         if own().next().is_none() && name.chars().all(|it| it.is_ascii_hexdigit()) {
             changes.extend(denial_as_name(name));
@@ -107,7 +105,6 @@ impl Target {
         let key = certificate.and_then(|it| it.key).or(table.key_of(who));
         let why = match certificate {
             Some(it) if it.denial(&known.denials) == Some(Denial::EarlierCertificates) => None,
-            _ if has_older(known) => Some("a member runs a release that cannot revoke keys"),
             _ if is_key || key.is_some() => None,
             _ => Some("the cluster does not know the key, which --file would give"),
         };
@@ -126,9 +123,7 @@ impl Target {
                     who: who.to_owned(),
                 }])
                 .collect(),
-            key_entry: certificate
-                .and_then(|it| it.key_entry())
-                .filter(|_| !has_older(known)),
+            key_entry: certificate.and_then(|it| it.key_entry()),
             gap: why.map(|why| {
                 format!(
                     "other certificates for the same key stay valid: {why}; revoke the name instead"
@@ -172,13 +167,6 @@ async fn has_own_ca(client: &Client, status: &ClusterStatus) -> bool {
         }
     }
     true
-}
-
-fn has_older(known: &Known) -> bool {
-    known
-        .nodes
-        .iter()
-        .any(|(_, it)| *it == Err(NodeError::Older))
 }
 
 /// The certificates of a client in the places where `cert issue` and CAs put them.
