@@ -12,7 +12,6 @@ use clap::{Arg, Command, CommandFactory as _};
 use clap_complete::env::Shells;
 use clap_complete::{ArgValueCompleter, CompleteEnv, CompletionCandidate, Shell};
 
-use crate::arguments::spellings;
 use crate::cli::{Cli, help};
 use crate::exit::ExitCode;
 use crate::fault::Fault;
@@ -120,14 +119,10 @@ pub(crate) struct Candidate {
 }
 
 /// The candidates for the last word of a command line.
-pub(crate) fn candidates(mut words: Vec<OsString>, options: Inherited) -> Vec<Candidate> {
-    let Some(last) = words.pop() else {
+pub(crate) fn candidates(words: Vec<OsString>, options: Inherited) -> Vec<Candidate> {
+    let Some(last) = words.last().cloned() else {
         return Vec::new();
     };
-    let mut root = Cli::command();
-    root.build();
-    let mut words = spellings::current(&root, words);
-    words.push(last.clone());
     let root = with_names(Cli::command(), "", &options.with(words.clone()));
     let (at, dir) = (words.len() - 1, std::env::current_dir().ok());
     let found = clap_complete::engine::complete(&mut with_help(root), words, at, dir.as_deref());

@@ -1,6 +1,5 @@
 //! The program `kvd`: parses arguments, runs a command, returns an exit code.
 
-mod args;
 mod as_etcd;
 pub(crate) mod commands;
 pub(crate) mod demo;
@@ -11,11 +10,11 @@ mod manual;
 mod node_files;
 mod program;
 pub(crate) mod recover;
-mod released;
 mod report;
 pub(crate) mod restore;
 mod secret;
 mod service;
+mod setting_flags;
 mod wal;
 
 use std::io::{ErrorKind, IsTerminal as _, Write as _};
@@ -26,16 +25,13 @@ use crate::exit::{ExitCode, Failure, OUTPUT_CLOSED};
 use crate::node::Allocator;
 use crate::start::{Intent, Start};
 use kvd_api::wording::counted;
-use kvd_client::bootstrap::Extras;
 use kvd_client::node_dir::config_file;
 use raft_log::fs::OsFs;
 use tracing::Level;
 
-pub use self::args::*;
 use self::commands::{Command, ConfigCommand, NodeSettings};
 use self::logging::Logging;
 use self::program::Program;
-pub use self::released::*;
 use self::report::{CORRECT_SETTINGS, Report, Task};
 use self::service::Ended;
 
@@ -45,16 +41,12 @@ const REMOVED: u8 = 67;
 
 /// Runs the program with the arguments of this process.
 pub fn main() -> std::process::ExitCode {
-    main_with(|| {})
-}
-
-/// As [`main`], for a program whose allocator keeps freed memory. See
-/// [`Node::own_process`](crate::node::Node::own_process) for `release`.
-pub fn main_with(release: fn()) -> std::process::ExitCode {
+    let release: fn() = || {};
     main_with_allocator(release.into())
 }
 
-#[doc(hidden)]
+/// As [`main`], for a program whose allocator keeps freed memory. See
+/// [`Node::own_process`](crate::node::Node::own_process).
 pub fn main_with_allocator(allocator: Allocator) -> std::process::ExitCode {
     if let Some(words) = as_etcd::words_of_process() {
         return as_etcd::main(&words, allocator);
@@ -95,9 +87,9 @@ fn fail(failure: &Failure, task: &Task, logging: &Logging) -> std::process::Exit
 /// only matter under load. The shell reports a damaged log in its own words, and a node that
 /// was paused refuses the handshakes that its peers gave up meanwhile.
 fn default_filter(command: &Command) -> &'static str {
-    if matches!(command, Command::Demo { args, .. } if !args.no_shell) {
+    if matches!(command, Command::Demo(args) if !args.no_shell) {
         "warn,raft_net::socket=error,kvd::node[{corruption}]=off,kvd::node::event_loop[{reason}]=error"
-    } else if matches!(command, Command::Demo { .. } | Command::Dev { .. }) {
+    } else if matches!(command, Command::Demo(_) | Command::Dev(_)) {
         "warn,raft_net::socket=error"
     } else {
         "info"
@@ -126,26 +118,15 @@ fn run(command: Command, logging: &Logging, allocator: Allocator) -> Result<Ende
                 "`etcd` must be the first word; set KVD_LOG or KVD_LOG_FORMAT for the log",
             ));
         }
-        Command::Demo { args, conditions } => demo::run_under(&args, &conditions)?,
-        Command::Dev { args, open } => demo::run_one(&args, open)?,
-        Command::Join { args, token: true } => join::run_with_token(&args)?,
-        Command::Join { args, token: false } => join::run(&args)?,
+        Command::Demo(args) => demo::run(&args)?,
+        Command::Dev(args) => demo::run_dev(&args)?,
+        Command::Join(args) if args.token => join::run_with_token(&args)?,
+        Command::Join(args) => join::run(&args)?,
         Command::Secret { file } => print(&secret::run(&file)?)?,
         Command::Config(command) => config(&command, logging)?,
         Command::Wal(command) => wal::run(command)?,
         Command::Version => print(&format!("kvd {}\n", env!("KVD_VERSION")))?,
-        Command::Restore {
-            args,
-            etcd,
-            host,
-            close_http,
-        } => {
-            print(&restore::run_with(
-                &args,
-                Extras::new(etcd, host),
-                close_http,
-            )?)?;
-        }
+        Command::Restore(args) => print(&restore::run(&args)?)?,
         Command::Recover(command) => recover::run(command, print)?,
         Command::Install => print(&install::run()?)?,
         Command::Completions { shell } => print(&manual::completions(shell))?,
@@ -193,17 +174,16 @@ fn print(text: &str) -> Result<(), Failure> {
     let written = out.write_all(text.as_bytes()).and_then(|()| out.flush());
     match written {
         Err(error) if error.kind() == ErrorKind::BrokenPipe => std::process::exit(OUTPUT_CLOSED),
-        Err(error) => Err(Failure::new(
-            ExitCode::StorageIo,
-            format!("output: {error}"),
-        )),
+        Err(error) => {
+            Err(Failure::new(ExitCode::StorageIo, format!("output: {error}")).caused_by(&error))
+        }
         Ok(()) => Ok(()),
     }
 }
 
 fn load(node: &NodeSettings, logging: &Logging) -> Result<(Sources, Loaded), Failure> {
     node_files::refuse_data_dir(node.path())?;
-    let sources = Sources::from_process(node.path(), node.flags.settings.given.clone());
+    let sources = Sources::from_process(node.path(), node.settings.given.clone());
     let loaded = Config::load(&sources).map_err(|error| explain(&error, logging))?;
     for warning in &loaded.warnings {
         logging.say(Level::WARN, &warning.to_string());

@@ -2,8 +2,11 @@
 
 mod errors;
 
-use std::fmt;
+use std::error::Error;
 use std::path::PathBuf;
+use std::{fmt, io, iter};
+
+use nix::errno::Errno;
 
 /// Exit code after the output was closed, as a shell shows it after SIGPIPE.
 pub const OUTPUT_CLOSED: i32 = 141;
@@ -78,7 +81,9 @@ impl fmt::Display for ExitCode {
 /// Why `kvd` ends with another code than [`ExitCode::Clean`].
 ///
 /// Its text is the last line of the log: code, reason, and file, offset and index if there are any.
+/// If a call of the system has failed, its error is the [source](Error::source).
 #[derive(Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Failure {
     /// The exit code.
     pub code: ExitCode,
@@ -92,6 +97,9 @@ pub struct Failure {
     pub index: Option<u64>,
     /// What to do next.
     pub help: Option<String>,
+    pub(crate) source: Option<Errno>,
+    /// Whether it is the port of `http.listen` that could not be opened.
+    pub(crate) is_of_http_port: bool,
 }
 
 impl Failure {
@@ -105,7 +113,22 @@ impl Failure {
             offset: None,
             index: None,
             help: None,
+            source: None,
+            is_of_http_port: false,
         }
+    }
+
+    /// A failure with the text and the source of `error`.
+    pub(crate) fn of(code: ExitCode, error: &(dyn Error + 'static)) -> Failure {
+        Failure::new(code, error).caused_by(error)
+    }
+
+    /// Takes the error of the system as the source, if `error` or one of its sources is one.
+    pub(crate) fn caused_by(mut self, error: &(dyn Error + 'static)) -> Failure {
+        let mut chain = iter::successors(Some(error), |&error| error.source());
+        let number = chain.find_map(|error| error.downcast_ref::<io::Error>()?.raw_os_error());
+        self.source = number.map(Errno::from_raw);
+        self
     }
 
     /// Adds the file that caused the failure.
@@ -124,23 +147,24 @@ impl Failure {
 
     /// The failure of a start because something needed is not available.
     #[must_use]
-    pub fn start(what: &str, error: &dyn fmt::Display) -> Failure {
+    pub fn start(what: &str, error: &(dyn Error + 'static)) -> Failure {
         Failure::new(
             ExitCode::CannotStart,
             format!("cannot start: {what}: {error}"),
         )
+        .caused_by(error)
     }
 
     /// The failure of a storage call outside the log. Missing permissions have another code,
     /// because nothing is broken then.
     #[must_use]
-    pub fn storage(file: impl Into<PathBuf>, error: &std::io::Error) -> Failure {
-        let code = if error.kind() == std::io::ErrorKind::PermissionDenied {
+    pub fn storage(file: impl Into<PathBuf>, error: &io::Error) -> Failure {
+        let code = if error.kind() == io::ErrorKind::PermissionDenied {
             ExitCode::CannotStart
         } else {
             ExitCode::StorageIo
         };
-        Failure::new(code, error).in_file(file)
+        Failure::of(code, error).in_file(file)
     }
 }
 
@@ -170,7 +194,11 @@ impl fmt::Debug for Failure {
     }
 }
 
-impl std::error::Error for Failure {}
+impl Error for Failure {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        Some(self.source.as_ref()?)
+    }
+}
 
 #[cfg(test)]
 mod tests {
@@ -180,6 +208,20 @@ mod tests {
     fn exit_codes_are_the_documented_numbers() {
         let numbers: Vec<u8> = ExitCode::ALL.iter().map(|code| code.number()).collect();
         assert_eq!(numbers, [0, 1, 2, 65, 66, 70, 71, 74, 75, 76, 77, 78]);
+    }
+
+    #[test]
+    fn source_is_found_in_the_chain_of_errors_and_not_in_their_text() {
+        let fault = raft_log::IoFault {
+            file: "/d".into(),
+            operation: "open",
+            source: Errno::EACCES.into(),
+        };
+        let failure = Failure::start("the log", &fault);
+        let source = failure.source().and_then(|source| source.downcast_ref());
+        assert_eq!(source, Some(&Errno::EACCES));
+        let text = io::Error::other(fault.to_string());
+        assert!(Failure::start("the log", &text).source().is_none());
     }
 
     #[test]

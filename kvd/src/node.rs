@@ -65,7 +65,7 @@ pub(crate) use self::{
     trial::{check_owner, check_ports},
 };
 use crate::config::Config;
-use crate::exit::Failure;
+use crate::exit::{ExitCode, Failure};
 
 pub use asker::Asker;
 pub use control::PendingOrder;
@@ -198,7 +198,10 @@ impl Node {
                 _end: AwaitedEnd(end.into()),
             }),
             Err(_) => match thread.join().expect("a node's thread does not panic") {
-                Ok(()) => Err(Failure::start("the node", &"it stopped before it served")),
+                Ok(()) => Err(Failure::new(
+                    ExitCode::CannotStart,
+                    "cannot start: the node: it stopped before it served",
+                )),
                 Err(failure) => Err(failure),
             },
         }

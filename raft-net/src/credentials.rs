@@ -47,8 +47,10 @@ pub enum CredentialError {
     Unreadable {
         /// The file.
         path: PathBuf,
-        /// The error of the system.
+        /// The reason.
         reason: String,
+        /// The number of the system's error, if a call of the system has failed.
+        os_error: Option<i32>,
     },
     /// Other users than the owner can read the private key.
     #[error("{} has mode {mode:04o}, expected 0600: others can read the private key", .path.display())]
@@ -363,6 +365,7 @@ pub(crate) fn file_error(path: &Path, error: &io::Error) -> CredentialError {
     CredentialError::Unreadable {
         path,
         reason: error.to_string(),
+        os_error: error.raw_os_error(),
     }
 }
 

@@ -4,8 +4,6 @@
 //! get a new field. So some causes travel as text. Only this module compares such a text, and none
 //! of them may change: other releases send them and look for them.
 
-use std::io;
-
 use crate::limits::SessionLimits;
 use crate::protocol::Refusal;
 use crate::wording::{counted, spelled_time};
@@ -121,8 +119,6 @@ pub enum Phrase {
     NoTunnels,
     /// A node has a link to a member, but no room for a tunnel.
     TooManyTunnels,
-    /// A node cannot start its HTTP endpoint.
-    HttpListener,
     /// `raft-net` cannot parse a CA.
     MalformedCa,
     /// `raft-net` cannot parse a private key.
@@ -137,18 +133,6 @@ pub enum Phrase {
     TurnsClientsAway,
     /// The note of a leader whose quota admits no further key.
     QuotaReached,
-}
-
-/// The error of a system call at the end of a message.
-#[derive(Debug)]
-#[non_exhaustive]
-pub struct SystemError<'a> {
-    /// The message before it.
-    pub context: &'a str,
-    /// Its text, without the number.
-    pub reason: String,
-    /// The kind that the number stands for.
-    pub kind: io::ErrorKind,
 }
 
 impl Refusal {
@@ -218,7 +202,6 @@ impl Phrase {
             }
             Phrase::NoTunnels => "it runs an older release",
             Phrase::TooManyTunnels => "too many tunnels are open",
-            Phrase::HttpListener => "http listener",
             Phrase::MalformedCa => "CA",
             Phrase::MalformedKey => "key",
             Phrase::RecursionLimit => "recursion limit",
@@ -239,7 +222,6 @@ impl Phrase {
             | Phrase::QuotaReached
             | Phrase::OtherCluster => text.starts_with(self.text()),
             Phrase::Stopping
-            | Phrase::HttpListener
             | Phrase::NoTunnels
             | Phrase::TooManyTunnels
             | Phrase::RecursionLimit
@@ -247,23 +229,6 @@ impl Phrase {
             | Phrase::TurnsClientsAway
             | Phrase::WatchDenied => text.contains(self.text()),
         }
-    }
-}
-
-impl SystemError<'_> {
-    /// Finds the error by its number, with which the text of an [`io::Error`] ends.
-    pub fn at_end_of(message: &str) -> Option<SystemError<'_>> {
-        let (_, number) = message.strip_suffix(')')?.rsplit_once(" (os error ")?;
-        let error = io::Error::from_raw_os_error(number.parse().ok()?);
-        let text = error.to_string();
-        let context = message.strip_suffix(&text)?;
-        let (reason, _) = text.rsplit_once(" (")?;
-        let (first, rest) = reason.split_at_checked(1)?;
-        Some(SystemError {
-            context: context.trim_end_matches([':', ' ']),
-            reason: first.to_lowercase() + rest,
-            kind: error.kind(),
-        })
     }
 }
 

@@ -21,7 +21,15 @@ pub const IDENTITY: &str = "identity";
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum NodeDirError {
-    /// The configuration file cannot be read, or is not valid.
+    /// The configuration file cannot be read.
+    #[error("cannot read node.data in {}: {source}", .file.display())]
+    Io {
+        /// The configuration file.
+        file: PathBuf,
+        /// The error of the system.
+        source: std::io::Error,
+    },
+    /// The configuration file is not valid.
     #[error("cannot read node.data in {}: {why}", .file.display())]
     Unreadable {
         /// The configuration file.
@@ -99,7 +107,10 @@ fn configured_data(file: &Path) -> Result<PathBuf, NodeDirError> {
         file: file.to_owned(),
         why: why.to_owned(),
     };
-    let text = std::fs::read_to_string(file).map_err(|error| unreadable(&error.to_string()))?;
+    let text = std::fs::read_to_string(file).map_err(|source| NodeDirError::Io {
+        file: file.to_owned(),
+        source,
+    })?;
     let settings = text.parse::<toml::Table>();
     let settings = settings.map_err(|error| unreadable(error.message()))?;
     let Some(data) = settings.get("node").and_then(|node| node.get("data")) else {

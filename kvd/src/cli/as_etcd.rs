@@ -25,8 +25,7 @@ use raft_log::fs::OsFs;
 use tracing::Level;
 
 use self::given::Given;
-use super::args::LogFormat;
-use super::logging::Logging;
+use super::logging::{LogFormat, Logging};
 use super::report::Task;
 use super::service::{self, Ended};
 use super::{dry_run, explain, fail, handle_unreadable_pages, node_files, print};

@@ -6,8 +6,8 @@ use std::time::Duration;
 use clap::{Args, Subcommand, ValueEnum};
 use kvd_client::bootstrap::{EtcdAddress, FurtherHost};
 
-use crate::cli::args::{DemoArgs, DevArgs, JoinArgs, PlanFormat, RestoreArgs, RunArgs, WalDir};
-use crate::cli::demo::DemoConditions;
+use crate::cli::demo::DemoArgs;
+use crate::cli::setting_flags::SettingFlags;
 use crate::config::unit::parse_duration;
 
 /// A command of `kvd`.
@@ -31,28 +31,11 @@ pub(crate) enum Command {
         flags: Vec<String>,
     },
     /// Run a whole cluster in this process, with a shell.
-    Demo {
-        #[command(flatten)]
-        args: DemoArgs,
-        #[command(flatten)]
-        conditions: DemoConditions,
-    },
+    Demo(DemoArgs),
     /// Run one node without a shell, to develop against.
-    Dev {
-        #[command(flatten)]
-        args: DevArgs,
-        /// Serve the etcd API at 0.0.0.0:2379 to anybody, without TLS; for a container.
-        #[arg(long)]
-        open: bool,
-    },
+    Dev(DevArgs),
     /// Make this machine a member, from its bundle.
-    Join {
-        #[command(flatten)]
-        args: JoinArgs,
-        /// BUNDLE is a token from `kvctl member add --token`; `-` reads it from standard input.
-        #[arg(long)]
-        token: bool,
-    },
+    Join(JoinArgs),
     /// Make a shared secret for the nodes, unless its file exists.
     Secret {
         /// The file, for cluster.secret_file.
@@ -67,21 +50,7 @@ pub(crate) enum Command {
     /// Print the version.
     Version,
     /// Make a new cluster from a backup.
-    Restore {
-        #[command(flatten)]
-        args: RestoreArgs,
-        /// Address on which a node serves the etcd API, such as n1=0.0.0.0:2379; default: that of
-        /// the former configuration on its machine, or none.
-        #[arg(long, value_name = "NODE=ADDR")]
-        etcd: Vec<EtcdAddress>,
-        /// A further DNS name or IP address for the certificate of a node, or of every node.
-        #[arg(long, value_name = "[NODE=]HOST")]
-        host: Vec<FurtherHost>,
-        /// Serve only probes, status and metrics over plain HTTP without a login; default: as an
-        /// administrator has decided in the backup, or else closed if a node is beyond loopback.
-        #[arg(long)]
-        close_http: bool,
-    },
+    Restore(RestoreArgs),
     /// Continue after a majority of the nodes was lost for good.
     #[command(subcommand)]
     Recover(RecoverCommand),
@@ -120,8 +89,17 @@ impl Command {
 /// Where the settings of a node come from.
 #[derive(Debug, Args)]
 pub(crate) struct NodeSettings {
+    /// Configuration file, or a node's directory.
+    #[arg(
+        long,
+        env = "KVD_CONFIG",
+        default_value = "/etc/kvd/kvd.toml",
+        value_name = "FILE"
+    )]
+    pub(crate) config: PathBuf,
+    /// Settings that override the file.
     #[command(flatten)]
-    pub(crate) flags: RunArgs,
+    pub(crate) settings: SettingFlags,
     /// Configuration file, or a node's directory; the same as --config.
     #[arg(value_name = "FILE")]
     pub(crate) file: Option<PathBuf>,
@@ -130,8 +108,74 @@ pub(crate) struct NodeSettings {
 impl NodeSettings {
     /// The file or directory. `FILE` overrides `KVD_CONFIG`, as `--config` does.
     pub(crate) fn path(&self) -> &Path {
-        self.file.as_ref().unwrap_or(&self.flags.config)
+        self.file.as_ref().unwrap_or(&self.config)
     }
+}
+
+/// `kvd dev`
+#[derive(Debug, Args)]
+pub(crate) struct DevArgs {
+    /// Directory for the data; without it a temporary directory is used and removed.
+    #[arg(long, value_name = "DIR")]
+    pub(crate) data_dir: Option<PathBuf>,
+    /// Serve the etcd API at 0.0.0.0:2379 to anybody, without TLS; for a container.
+    #[arg(long)]
+    pub(crate) open: bool,
+}
+
+/// `kvd join`
+#[derive(Debug, Args)]
+pub(crate) struct JoinArgs {
+    /// Secret bundle of the node, made by `kvctl init`.
+    #[arg(value_name = "BUNDLE")]
+    pub(crate) bundle: PathBuf,
+    /// Put configuration, certificates, data and admin socket below this directory.
+    #[arg(long, value_name = "DIR")]
+    pub(crate) dir: Option<PathBuf>,
+    /// Enable and start the systemd unit afterwards.
+    #[arg(long, conflicts_with = "dir")]
+    pub(crate) start: bool,
+    /// BUNDLE is a token from `kvctl member add --token`; `-` reads it from standard input.
+    #[arg(long)]
+    pub(crate) token: bool,
+}
+
+/// `kvd restore`
+#[derive(Debug, Args)]
+pub(crate) struct RestoreArgs {
+    /// The backup, made by `kvctl backup save`, by a node's `[backup]`, or by `etcdctl snapshot save`.
+    #[arg(value_name = "FILE")]
+    pub(crate) file: PathBuf,
+    /// New or empty directory for the keys and bundles of the new cluster.
+    #[arg(long, value_name = "DIR")]
+    pub(crate) dir: PathBuf,
+    /// A node of the new cluster and its address; repeat this for each node.
+    #[arg(long = "member", required = true, value_name = "NODE=ADDR")]
+    pub(crate) members: Vec<String>,
+    /// Name of the new cluster; default: the name of the old one.
+    #[arg(long, value_name = "NAME")]
+    pub(crate) name: Option<String>,
+    /// Address of a node's HTTP endpoint; default: 127.0.0.1:7480, and the next ports for further
+    /// nodes on the same host.
+    #[arg(long, value_name = "NODE=ADDR")]
+    pub(crate) http: Vec<String>,
+    /// Validity of the certificates in days.
+    #[arg(long, value_name = "N", default_value_t = raft_net::pki::CERTIFICATE_DAYS, value_parser = clap::value_parser!(u32).range(1..=3650))]
+    pub(crate) days: u32,
+    /// Do not add a context for kvctl.
+    #[arg(long)]
+    pub(crate) no_context: bool,
+    /// Address on which a node serves the etcd API, such as n1=0.0.0.0:2379; default: that of
+    /// the former configuration on its machine, or none.
+    #[arg(long, value_name = "NODE=ADDR")]
+    pub(crate) etcd: Vec<EtcdAddress>,
+    /// A further DNS name or IP address for the certificate of a node, or of every node.
+    #[arg(long, value_name = "[NODE=]HOST")]
+    pub(crate) host: Vec<FurtherHost>,
+    /// Serve only probes, status and metrics over plain HTTP without a login; default: as an
+    /// administrator has decided in the backup, or else closed if a node is beyond loopback.
+    #[arg(long)]
+    pub(crate) close_http: bool,
 }
 
 /// The commands of `kvd config`.
@@ -166,6 +210,14 @@ pub(crate) enum WalCommand {
         #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t = DumpFormat::Json)]
         output: DumpFormat,
     },
+}
+
+/// The directory of a log.
+#[derive(Debug, Args)]
+pub(crate) struct WalDir {
+    /// A node's directory, its data directory, or the directory of its log.
+    #[arg(value_name = "DIR")]
+    pub(crate) dir: PathBuf,
 }
 
 /// The format of `kvd wal dump`.
@@ -225,6 +277,15 @@ pub(crate) enum RecoverCommand {
         #[command(flatten)]
         key: AskingKey,
     },
+}
+
+/// The format of a recovery plan.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum PlanFormat {
+    /// For people.
+    Text,
+    /// One JSON object.
+    Json,
 }
 
 /// The key with which `kvd recover` asks the members.

@@ -5,11 +5,11 @@
 
 #[macro_use]
 mod output;
+mod args;
 mod banner;
 mod changes;
 mod cluster;
 mod commands;
-mod conditions;
 mod context;
 mod faults;
 mod input;
@@ -29,11 +29,11 @@ use std::sync::mpsc;
 
 use kvd_client::text::escape::printable;
 
-use crate::cli::args::{DemoArgs, DevArgs};
+use crate::cli::commands::DevArgs;
 use crate::exit::{ExitCode, Failure};
 
+use self::args::Format;
 use self::cluster::{Cluster, Ports};
-use self::conditions::Format;
 use self::faults::Faults;
 use self::input::{Input, Signals};
 use self::prompt::Prompt;
@@ -41,7 +41,7 @@ use self::shell::Shell;
 use self::terminal::Terminal;
 use self::text::{Text, Tone};
 
-pub(crate) use self::conditions::DemoConditions;
+pub(crate) use self::args::DemoArgs;
 pub(crate) use self::output::print_above;
 
 /// Runs `kvd demo`.
@@ -49,12 +49,12 @@ pub(crate) use self::output::print_above;
 /// # Errors
 /// The cluster could not be started, a line of a script failed, or the drawing could not be
 /// written.
-pub(crate) fn run_under(args: &DemoArgs, conditions: &DemoConditions) -> Result<(), Failure> {
+pub(crate) fn run(args: &DemoArgs) -> Result<(), Failure> {
     let script = open_script(args.script.as_deref())?;
     let signals = Signals::catch()?;
     let home = Home::new(args.data_dir.as_deref())?;
-    let delay = conditions.latency.unwrap_or_default();
-    let network = Faults::of_network(delay, conditions.loss.unwrap_or(0.0));
+    let delay = args.latency.unwrap_or_default();
+    let network = Faults::of_network(delay, args.loss.unwrap_or(0.0));
     let ports = match home {
         Home::Kept(_) => Ports::Free,
         Home::Temporary(_) => Ports::PreferEtcd,
@@ -65,14 +65,14 @@ pub(crate) fn run_under(args: &DemoArgs, conditions: &DemoConditions) -> Result<
         banner::print_addresses(&cluster);
     }
     let mut shell = Shell::new(cluster, signals.interrupt())?;
-    let slowed = shell.slow_disks(conditions.slow);
+    let slowed = shell.slow_disks(args.slow);
     let outcome = match slowed {
         Err(why) => Err(Failure::new(ExitCode::CannotStart, why)),
         Ok(()) if args.no_shell => output::check().map(|()| signals.wait()),
         Ok(()) if is_typed => converse(&mut shell, signals),
         Ok(()) => run_script(&mut shell, signals, script),
     };
-    let drawing = conditions.timeline_out.as_deref();
+    let drawing = args.timeline_out.as_deref();
     let drawn = drawing.map_or(Ok(()), |file| draw(&shell, file));
     end(shell, home, outcome.and(drawn))
 }
@@ -92,21 +92,16 @@ fn draw(shell: &Shell, file: &Path) -> Result<(), Failure> {
 /// # Errors
 /// The node could not be started.
 pub(crate) fn run_dev(args: &DevArgs) -> Result<(), Failure> {
-    run_one(args, false)
-}
-
-/// As [`run_dev`]; `is_open` is the flag `--open`.
-pub(super) fn run_one(args: &DevArgs, is_open: bool) -> Result<(), Failure> {
     let signals = Signals::catch()?;
     let home = Home::new(args.data_dir.as_deref())?;
     let ports = match home {
-        _ if is_open => Ports::Open,
+        _ if args.open => Ports::Open,
         Home::Kept(_) => Ports::Free,
         Home::Temporary(_) => Ports::Default,
     };
     let cluster = Cluster::start(home.path(), 1, ports, Faults::default())?;
     banner::print_addresses(&cluster);
-    if is_open {
+    if args.open {
         say!(Warning: "warning: this node is open: any client of its etcd port can read and write all keys");
     }
     let shell = Shell::new(cluster, signals.interrupt())?;
@@ -169,7 +164,7 @@ fn on_disk_temporary_directory() -> PathBuf {
 /// `None` stands for standard input.
 fn open_script(script: Option<&Path>) -> Result<Option<File>, Failure> {
     let open = |path: &Path| {
-        File::open(path).map_err(|error| Failure::new(ExitCode::Usage, error).in_file(path))
+        File::open(path).map_err(|error| Failure::of(ExitCode::Usage, &error).in_file(path))
     };
     let file = script.filter(|path| *path != Path::new("-"));
     file.map(open).transpose()
@@ -187,7 +182,7 @@ fn run_script(shell: &mut Shell, signals: Signals, script: Option<File>) -> Resu
     for (number, input) in inputs.iter().enumerate() {
         let line = match input {
             Input::Line(line) => {
-                line.map_err(|error| Failure::new(ExitCode::ScriptFailed, error))?
+                line.map_err(|error| Failure::of(ExitCode::ScriptFailed, &error))?
             }
             Input::End => return Ok(()),
             Input::Signal => return failed(format!("interrupted before line {}", number + 1)),
@@ -229,7 +224,7 @@ fn converse(shell: &mut Shell, signals: Signals) -> Result<(), Failure> {
         }
         let line = match inputs.recv() {
             Ok(Input::Line(line)) => {
-                line.map_err(|error| Failure::new(ExitCode::ScriptFailed, error))?
+                line.map_err(|error| Failure::of(ExitCode::ScriptFailed, &error))?
             }
             Ok(Input::Signal) => {
                 // The prompt of the next program begins a line. The terminal may be closed.

@@ -45,7 +45,7 @@ pub(crate) fn run() -> Result<String, Failure> {
     for (file, content, mode) in contents()? {
         let made = file.parent().map_or(Ok(()), fs::create_dir_all);
         made.and_then(|()| durable_file::replace(&file, &content, mode))
-            .map_err(|error| Failure::new(ExitCode::StorageIo, error).in_file(&file))?;
+            .map_err(|error| Failure::of(ExitCode::StorageIo, &error).in_file(&file))?;
         report.push_str(&format!("  {}\n", file.display()));
     }
     call("systemd-sysusers", &["kvd.conf"])?;
@@ -117,7 +117,7 @@ fn contents() -> Result<Vec<(PathBuf, Vec<u8>, u32)>, Failure> {
     let mut files = Vec::new();
     for (name, from) in [("kvctl", own.with_file_name("kvctl")), ("kvd", own)] {
         let program = fs::read(&from).map_err(|error| {
-            Failure::new(ExitCode::CannotStart, error)
+            Failure::of(ExitCode::CannotStart, &error)
                 .in_file(&from)
                 .with_help("kvd and kvctl must be in the same directory")
         })?;

@@ -8,7 +8,7 @@ use std::process::Command;
 use kvd_client::bundle::{Bundle, TOKEN_PREFIX};
 use raft_net::Access;
 
-use crate::cli::args::JoinArgs;
+use crate::cli::commands::JoinArgs;
 use crate::config::SOCKET_PATH_BYTES_MAX;
 use crate::exit::{ExitCode, Failure};
 use crate::offline::join::{Outcome, has_joined, join_with, join_with_file};
@@ -67,8 +67,9 @@ fn access() -> Result<Access, Failure> {
 /// As for [`run`].
 pub(crate) fn run_with_token(args: &JoinArgs) -> Result<(), Failure> {
     let token = match args.bundle == Path::new("-") {
-        true => read_token()
-            .map_err(|error| Failure::new(ExitCode::Usage, format!("standard input: {error}")))?,
+        true => read_token().map_err(|error| {
+            Failure::new(ExitCode::Usage, format!("standard input: {error}")).caused_by(&error)
+        })?,
         false => args.bundle.to_string_lossy().into_owned(),
     };
     let (bundle, terms) = Bundle::from_token(&token)?;

@@ -10,7 +10,6 @@ use std::io::{self, IsTerminal as _, Write as _};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::SystemTime;
 
-use crate::cli::args::LogFormat;
 use tracing::{Level, Metadata};
 use tracing_appender::non_blocking::{ErrorCounter, NonBlocking, NonBlockingBuilder, WorkerGuard};
 use tracing_subscriber::filter::LevelFilter;
@@ -21,6 +20,17 @@ use tracing_subscriber::{EnvFilter, Registry, reload};
 
 use self::output::Output;
 use self::style::Style;
+
+/// The format of log lines.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum LogFormat {
+    /// Text, coloured on a terminal, without time below systemd.
+    Auto,
+    /// Text without colour.
+    Text,
+    /// One JSON object per line.
+    Json,
+}
 
 /// How the names of the modules that log begin.
 const MODULES: [&str; 4] = ["kvd", "raft_", "quinn", "rustls"];

@@ -38,7 +38,7 @@ pub(crate) fn man(dir: &Path) -> Result<String, Failure> {
     let written = fs::create_dir_all(dir).and_then(|()| write_pages(&command, dir));
     let count = written.map_err(|error| {
         let what = format!("the manual cannot be written to {}: {error}", dir.display());
-        Failure::new(ExitCode::StorageIo, what)
+        Failure::new(ExitCode::StorageIo, what).caused_by(&error)
     })?;
     let first = dir.join("kvd.8");
     Ok(format!(

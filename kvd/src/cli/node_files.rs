@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use crate::config::{Config, Trust};
 use crate::exit::{ExitCode, Failure};
 use crate::offline::issuer::MOUNTED;
-use kvd_api::cause::SystemError;
 use kvd_client::node_dir::{self, NodeDirError};
 use raft_net::{CREDENTIAL_FILES, CredentialError, Credentials, Foreign, pem};
 
@@ -104,7 +103,9 @@ fn own_files(config: &Config) -> Option<[PathBuf; 2]> {
 
 /// Adds the owner of a file that the node may not use. A bind mount often belongs to root.
 pub(crate) fn name_owner(failure: Failure) -> Failure {
-    let cause = SystemError::at_end_of(&failure.what).map(|it| it.kind);
+    let cause = failure
+        .source
+        .map(|source| std::io::Error::from(source).kind());
     let is_denied = failure.help.is_none() && cause == Some(ErrorKind::PermissionDenied);
     let file = failure.file.as_ref();
     let file = file.and_then(|it| std::path::absolute(it).ok());

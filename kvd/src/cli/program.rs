@@ -11,8 +11,8 @@ use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command, CommandFactory as _, FromArgMatches as _, Parser};
 
-use crate::cli::args::LogFormat;
 use crate::cli::commands;
+use crate::cli::logging::LogFormat;
 
 /// A replicated, strongly consistent key-value store.
 #[derive(Debug, Parser)]
@@ -111,14 +111,10 @@ fn fail<T>(error: clap::Error) -> T {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::Cli;
 
     #[test]
     fn the_command_tree_is_consistent() {
         Program::with_help().debug_assert();
-        let about = Program::with_help().get_about().map(ToString::to_string);
-        let of_cli = Cli::command().get_about().map(ToString::to_string);
-        assert_eq!(about, of_cli);
     }
 
     #[test]
@@ -128,7 +124,6 @@ mod tests {
             panic!("not run");
         };
         let given: Vec<(String, String)> = node
-            .flags
             .settings
             .given
             .into_iter()

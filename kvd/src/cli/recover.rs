@@ -4,8 +4,7 @@ use std::io::{self, BufRead as _, Write as _};
 
 use kvd_store::machine::Machines;
 
-use crate::cli::args::PlanFormat;
-use crate::cli::commands::RecoverCommand;
+use crate::cli::commands::{PlanFormat, RecoverCommand};
 use crate::exit::{ExitCode, Failure};
 use crate::offline::lost_quorum::{Survivors, plan_with, readmit, recover};
 

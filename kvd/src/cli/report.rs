@@ -6,9 +6,8 @@
 mod advice;
 mod task;
 
+use std::io;
 use std::path::Path;
-
-use kvd_api::cause::SystemError;
 
 use crate::exit::Failure;
 
@@ -28,18 +27,19 @@ pub(crate) struct Report {
 
 impl Report {
     pub(crate) fn of(failure: &Failure, task: &Task) -> Report {
-        // `Failure` is released with public fields only, so it cannot get one for its cause.
-        let system = SystemError::at_end_of(&failure.what);
+        let system = failure.source.map(io::Error::from);
         let file = failure.file.as_deref();
-        let what = match &system {
-            Some(system) => headline(system.context, file, task),
+        // The source gets a line of its own, so the first line does not repeat it.
+        let repeated = system.as_ref().map(ToString::to_string);
+        let what = match repeated.and_then(|text| failure.what.strip_suffix(&text)) {
+            Some(context) => headline(context.trim_end_matches([':', ' ']), file, task),
             None => failure.what.clone(),
         };
-        let help = advice::next_step(failure, system.as_ref().map(|it| it.kind), task);
+        let help = advice::next_step(failure, system.map(|error| error.kind()), task);
         let file = file.map(|file| file.display().to_string());
         let file = file.filter(|file| !what.contains(file));
         let known = [
-            system.map(|system| system.reason),
+            failure.source.map(|source| source.desc().to_lowercase()),
             file.map(|file| format!("in {file}")),
             failure.offset.map(|offset| format!("at byte {offset}")),
             failure.index.map(|index| format!("at log entry {index}")),

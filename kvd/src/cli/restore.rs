@@ -11,7 +11,7 @@ use kvd_api::wording::counted;
 use kvd_client::bootstrap::{self, Extras, NewCluster, NewNode};
 use kvd_client::contexts::{self, ContextError};
 
-use crate::cli::args::RestoreArgs;
+use crate::cli::commands::RestoreArgs;
 use crate::config::unit::format_bytes;
 use crate::exit::{ExitCode, Failure};
 use crate::offline::kept_rights;
@@ -22,15 +22,7 @@ use crate::offline::restore::{FirstState, Longest, backup};
 /// # Errors
 /// The failure has the exit code and the text of the last log line. Nothing was made then.
 pub(crate) fn run(args: &RestoreArgs) -> Result<String, Failure> {
-    run_with(args, Extras::default(), false)
-}
-
-/// As [`run`], with the options that [`RestoreArgs`] lacks.
-pub(crate) fn run_with(
-    args: &RestoreArgs,
-    mut extras: Extras,
-    closes_http: bool,
-) -> Result<String, Failure> {
+    let mut extras = Extras::new(args.etcd.clone(), args.host.clone());
     let mut nodes = plan(&args.members, &args.http)?;
     let is_given = |name: &str| {
         args.http
@@ -43,7 +35,7 @@ pub(crate) fn run_with(
         false => Some(contexts::default_file().ok_or_else(|| usage(ContextError::NoPlace))?),
     };
     let (origin, old) = backup::read(&args.file, u64::MAX)?;
-    if closes_http {
+    if args.close_http {
         // The decision of founders counts only while the state has none.
         if old.rights().table().closes_http() == Some(false) {
             return Err(
@@ -218,6 +210,6 @@ fn add_context(
     });
     added.map_err(|error| {
         let what = format!("the cluster was made, but no context for kvctl: {error}");
-        Failure::new(ExitCode::Configuration, what)
+        Failure::new(ExitCode::Configuration, what).caused_by(&error)
     })
 }

@@ -111,7 +111,7 @@ fn new_runtime() -> Result<Runtime, Failure> {
     tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|error| Failure::new(ExitCode::CannotStart, error))
+        .map_err(|error| Failure::of(ExitCode::CannotStart, &error))
 }
 
 /// What all starts of a node in this process share.
@@ -486,7 +486,7 @@ fn notify(states: &[NotifyState<'_>]) {
 #[cfg(test)]
 mod tests {
     use crate::bootstrap::NewCluster;
-    use crate::cli::args::LogFormat;
+    use crate::cli::logging::LogFormat;
     use rustix::process::{getpid, kill_process};
 
     use super::*;

@@ -7,8 +7,7 @@ use std::io::{BufWriter, ErrorKind, Write};
 use std::ops::RangeInclusive;
 use std::path::Path;
 
-use crate::cli::args::WalDir;
-use crate::cli::commands::{DumpFormat, WalCommand};
+use crate::cli::commands::{DumpFormat, WalCommand, WalDir};
 use crate::exit::{ExitCode, Failure, OUTPUT_CLOSED};
 use kvd_api::limits::StoreLimits;
 use kvd_client::node_dir;
@@ -153,7 +152,9 @@ fn failure_of(error: PrintError) -> Failure {
         PrintError::Output(error) if error.kind() == ErrorKind::BrokenPipe => {
             std::process::exit(OUTPUT_CLOSED)
         }
-        PrintError::Output(error) => Failure::new(ExitCode::StorageIo, format!("output: {error}")),
+        PrintError::Output(error) => {
+            Failure::new(ExitCode::StorageIo, format!("output: {error}")).caused_by(&error)
+        }
         error => Failure::new(ExitCode::DataDamaged, error),
     }
 }

@@ -6,6 +6,7 @@ use kvd_api::DecodeError;
 use kvd_client::bootstrap::BootstrapError;
 use kvd_client::bundle::BundleError;
 use kvd_client::node_dir::NodeDirError;
+use nix::errno::Errno;
 use raft_log::{
     Corruption, CreateError, IoFault, MirroredFileError, OpenError, ReadError, WalError,
 };
@@ -93,7 +94,7 @@ impl Failure {
 
 impl From<&ConfigError> for Failure {
     fn from(error: &ConfigError) -> Self {
-        let failure = Failure::new(ExitCode::Configuration, error);
+        let failure = Failure::of(ExitCode::Configuration, error);
         match error {
             ConfigError::Unreadable { file, .. } => failure.in_file(file),
             ConfigError::Invalid(invalid) => Failure {
@@ -133,11 +134,14 @@ impl From<CredentialError> for Failure {
                         and copy it back";
             return failure.with_help(help);
         }
-        if let CredentialError::Missing { path } | CredentialError::Unreadable { path, .. } = &error
-        {
-            return failure.in_file(path);
+        match &error {
+            CredentialError::Missing { path } => failure.in_file(path),
+            CredentialError::Unreadable { path, os_error, .. } => Failure {
+                source: os_error.map(Errno::from_raw),
+                ..failure.in_file(path)
+            },
+            _ => failure,
         }
-        failure
     }
 }
 
@@ -152,7 +156,7 @@ impl From<BootstrapError> for Failure {
             BootstrapError::NotEmpty { .. } => Failure::new(ExitCode::Usage, error)
                 .with_help("the keys of a cluster are never overwritten: choose another --dir"),
             BootstrapError::Io { file, source } => Failure::storage(file, source),
-            _ => Failure::new(ExitCode::CannotStart, error),
+            _ => Failure::of(ExitCode::CannotStart, &error),
         }
     }
 }
@@ -167,20 +171,20 @@ impl From<BundleError> for Failure {
             BundleError::Newer { .. } => ExitCode::FormatNewer,
             _ => ExitCode::Configuration,
         };
-        Failure::new(code, &error)
+        Failure::of(code, &error)
     }
 }
 
 impl From<NodeDirError> for Failure {
     fn from(error: NodeDirError) -> Self {
-        Failure::new(ExitCode::Configuration, error)
+        Failure::of(ExitCode::Configuration, &error)
             .with_help("give the path of the data directory that you mean")
     }
 }
 
 impl From<OpenError> for Failure {
     fn from(error: OpenError) -> Self {
-        let plain = |code| Failure::new(code, &error);
+        let plain = |code| Failure::of(code, &error);
         match &error {
             OpenError::Locked { dir } => plain(ExitCode::DirectoryInUse).in_file(dir),
             OpenError::NotCreated { dir } => plain(ExitCode::NoIdentity).in_file(dir),
@@ -200,7 +204,7 @@ impl From<OpenError> for Failure {
 
 impl From<CreateError> for Failure {
     fn from(error: CreateError) -> Self {
-        let plain = |code| Failure::new(code, &error);
+        let plain = |code| Failure::of(code, &error);
         match &error {
             CreateError::Exists { dir } => plain(ExitCode::NoIdentity).in_file(dir),
             CreateError::Locked { dir } => plain(ExitCode::DirectoryInUse).in_file(dir),
@@ -226,7 +230,7 @@ impl From<WalError> for Failure {
 #[warn(clippy::wildcard_enum_match_arm)]
 impl From<IdentityError> for Failure {
     fn from(error: IdentityError) -> Self {
-        let plain = |code| Failure::new(code, &error);
+        let plain = |code| Failure::of(code, &error);
         match error {
             IdentityError::Missing { ref dir } => {
                 plain(ExitCode::NoIdentity).in_file(dir).with_help(
@@ -270,7 +274,7 @@ impl From<BindError> for Failure {
             BindError::Tls { .. } | BindError::Identity { .. } => ExitCode::Configuration,
             _ => ExitCode::CannotStart,
         };
-        Failure::new(code, format!("cannot start: {error}"))
+        Failure::new(code, format!("cannot start: {error}")).caused_by(&error)
     }
 }
 
@@ -322,12 +326,9 @@ impl From<TooSmall> for Failure {
 #[warn(clippy::wildcard_enum_match_arm)]
 impl From<&SnapshotDirError> for Failure {
     fn from(error: &SnapshotDirError) -> Failure {
-        let plain = |code| Failure::new(code, error);
+        let plain = |code| Failure::of(code, error);
         match error {
-            SnapshotDirError::Io(fault) | SnapshotDirError::Read(fault) => Failure {
-                what: fault.to_string(),
-                ..Failure::storage(&fault.file, &fault.source)
-            },
+            SnapshotDirError::Io(fault) | SnapshotDirError::Read(fault) => Failure::fault(fault),
             SnapshotDirError::NoSpace { dir } => plain(ExitCode::StorageIo).in_file(dir),
             SnapshotDirError::NoMemory(error) => Failure::from(*error),
             SnapshotDirError::Poisoned => plain(ExitCode::StorageIo),

@@ -52,7 +52,6 @@ use axum::{Json, Router};
 use kvd_account::{Holder, Slots, TimeSlice};
 use kvd_api::audit::Trail;
 use kvd_api::auth::{Operation, Principal};
-use kvd_api::cause::Phrase;
 use kvd_api::command::RangeQuery;
 use kvd_api::health::{Health, assess};
 use kvd_api::protocol::{Consistency, ReadSource, Refusal, Request, Response};
@@ -212,7 +211,10 @@ pub(super) async fn serve(
 
 /// The failure of a start whose port cannot be opened.
 fn not_opened(listen: SocketAddr, error: &io::Error) -> Failure {
-    Failure::start(&format!("{} {listen}", Phrase::HttpListener.text()), error)
+    Failure {
+        is_of_http_port: true,
+        ..Failure::start(&format!("http listener {listen}"), error)
+    }
 }
 
 async fn report(server: impl IntoFuture<Output = io::Result<()>>) {

@@ -123,6 +123,7 @@ impl Issuer {
         let unusable = |reason| CredentialError::Unreadable {
             path: self.path().to_owned(),
             reason,
+            os_error: None,
         };
         let sign = |secret: SharedSecret| {
             secret

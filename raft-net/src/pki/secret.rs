@@ -60,6 +60,7 @@ impl SharedSecret {
         SharedSecret::parse(&text, cluster).map_err(|why| CredentialError::Unreadable {
             path: file.to_owned(),
             reason: format!("{why}; `openssl rand -hex 32` prints a secret"),
+            os_error: None,
         })
     }
 

@@ -124,13 +124,3 @@ fn phrases_between_nodes_are_the_released_ones() {
         assert!(!phrase.matches("the other side restarted"));
     }
 }
-
-#[test]
-fn system_error_is_found_only_at_the_end_of_a_message() {
-    let message = format!("open log: {}", io::Error::from_raw_os_error(2));
-    let found = SystemError::at_end_of(&message).unwrap();
-    assert_eq!(found.context, "open log");
-    assert_eq!(found.reason, "no such file or directory");
-    assert_eq!(found.kind, io::ErrorKind::NotFound);
-    assert!(SystemError::at_end_of(&format!("{message}, twice")).is_none());
-}

@@ -334,7 +334,7 @@ pub(super) fn variable_or_file(name: &str) -> Result<Option<String>, Failure> {
     };
     let text = std::fs::read_to_string(file).map_err(|error| match error.kind() {
         ErrorKind::InvalidData => refusal(format!("{name}_FILE names a file that is not UTF-8")),
-        _ => refusal(format!("{name}_FILE cannot be read: {error}")),
+        _ => refusal(format!("{name}_FILE cannot be read: {error}")).caused_by(&error),
     })?;
     match text.replace('\0', "").trim_end_matches('\n') {
         "" => Err(refusal(format!("{name}_FILE names an empty file"))),

@@ -7,7 +7,7 @@ use clap::ValueEnum as _;
 
 use super::given::{Given, variable};
 use super::refusal;
-use crate::cli::args::LogFormat;
+use crate::cli::logging::LogFormat;
 use crate::cli::logging::Logging;
 use crate::exit::Failure;
 

@@ -31,7 +31,7 @@ pub(super) struct Signals {
 
 impl Signals {
     pub(super) fn catch() -> Result<Signals, Failure> {
-        let cannot = |error: io::Error| Failure::new(ExitCode::CannotStart, error);
+        let cannot = |error: io::Error| Failure::of(ExitCode::CannotStart, &error);
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()

@@ -116,10 +116,9 @@ pub(crate) fn print_above(line: &str) -> bool {
 pub(super) fn check() -> Result<(), Failure> {
     match FAILED.get() {
         None => Ok(()),
-        Some(error) => Err(Failure::new(
-            ExitCode::StorageIo,
-            format!("output: {error}"),
-        )),
+        Some(error) => {
+            Err(Failure::new(ExitCode::StorageIo, format!("output: {error}")).caused_by(error))
+        }
     }
 }
 

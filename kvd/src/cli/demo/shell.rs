@@ -269,7 +269,7 @@ fn new_runtime() -> Result<Runtime, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build();
-    runtime.map_err(|error| Failure::new(ExitCode::CannotStart, error))
+    runtime.map_err(|error| Failure::of(ExitCode::CannotStart, &error))
 }
 
 fn client_of(

@@ -39,8 +39,9 @@ pub(super) struct Terminal {
 impl Terminal {
     /// Starts the editor. It answers each question with one input.
     pub(super) fn open(inputs: Sender<Input>, prompt: Prompt) -> Result<Terminal, Failure> {
-        let cannot = |error: &dyn std::fmt::Display| Failure::start("the line editor", error);
-        let original = tcgetattr(io::stdin()).map_err(|error| cannot(&error))?;
+        let cannot =
+            |error: &(dyn std::error::Error + 'static)| Failure::start("the line editor", error);
+        let original = tcgetattr(io::stdin()).map_err(|error| cannot(&io::Error::from(error)))?;
         let config = Config::builder()
             .completion_type(CompletionType::List)
             // Only then does the editor ask for the prompt each time it draws. Whether there are

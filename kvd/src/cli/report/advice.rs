@@ -3,8 +3,6 @@
 use std::io::ErrorKind;
 use std::path::Path;
 
-use kvd_api::cause::Phrase;
-
 use crate::exit::{ExitCode, Failure};
 
 use super::Task;
@@ -50,7 +48,7 @@ fn for_second_join(failure: &Failure, task: &Task) -> Option<String> {
 }
 
 fn for_cause(failure: &Failure, cause: ErrorKind, task: &Task) -> Option<&'static str> {
-    let is_http = Phrase::HttpListener.matches(&failure.what);
+    let is_http = failure.is_of_http_port;
     let is_input = failure.file.as_deref().is_some_and(|file| task.reads(file));
     Some(match (cause, task) {
         (ErrorKind::PermissionDenied, Task::Join { dir: None, .. }) if !is_input => {

@@ -33,8 +33,8 @@ pub(crate) enum Task {
 impl Task {
     pub(crate) fn of(command: &Command) -> Task {
         match command {
-            Command::Join { args, token } => Task::Join {
-                bundle: (!token).then(|| args.bundle.clone()),
+            Command::Join(args) => Task::Join {
+                bundle: (!args.token).then(|| args.bundle.clone()),
                 dir: args.dir.clone(),
             },
             Command::Run { node, .. }
@@ -43,13 +43,13 @@ impl Task {
                     config: config_file(node.path()),
                 }
             }
-            Command::Restore { args, .. } => Task::Restore {
+            Command::Restore(args) => Task::Restore {
                 backup: args.file.clone(),
             },
-            Command::Demo { args, .. } => Task::Demo {
+            Command::Demo(args) => Task::Demo {
                 script: args.script.clone(),
             },
-            Command::Dev { .. } => Task::Demo { script: None },
+            Command::Dev(_) => Task::Demo { script: None },
             Command::Wal(_) => Task::Wal,
             Command::Recover(_) => Task::Recover,
             Command::Config(ConfigCommand::Default)

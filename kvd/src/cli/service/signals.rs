@@ -46,6 +46,7 @@ pub(super) fn ignore_size_limit() -> Result<(), Failure> {
 }
 
 fn catch(kind: SignalKind) -> Result<unix::Signal, Failure> {
-    unix::signal(kind)
-        .map_err(|error| Failure::new(ExitCode::CannotStart, format!("signal handler: {error}")))
+    unix::signal(kind).map_err(|error| {
+        Failure::new(ExitCode::CannotStart, format!("signal handler: {error}")).caused_by(&error)
+    })
 }

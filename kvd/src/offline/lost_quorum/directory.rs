@@ -106,7 +106,7 @@ fn check_complete(data: &Path) -> Result<(), Failure> {
         return Ok(());
     }
     std::fs::read_dir(data).map_err(|error| match error.kind() == ErrorKind::NotFound {
-        true => Failure::new(ExitCode::Usage, &error).in_file(data),
+        true => Failure::of(ExitCode::Usage, &error).in_file(data),
         false => Failure::storage(data, &error),
     })?;
     let dir = data.to_owned();

@@ -27,7 +27,7 @@ pub(crate) struct Origin {
 /// Reads a backup into a store. The data of etcd may take `memory_bytes`.
 pub(crate) fn read(file: &Path, memory_bytes: u64) -> Result<(Origin, Store), Failure> {
     let unreadable = |error: io::Error| match error.kind() == io::ErrorKind::NotFound {
-        true => Failure::new(ExitCode::Usage, error).in_file(file),
+        true => Failure::of(ExitCode::Usage, &error).in_file(file),
         false => Failure::storage(file, &error),
     };
     let damaged = |error: BackupError| {

@@ -143,8 +143,8 @@ fn write_list<'a>(home: &Path, dirs: impl Iterator<Item = &'a Path>) -> Result<(
         .map_err(|error| Failure::storage(&file, &error))
 }
 
-fn cannot(error: impl std::fmt::Display) -> Failure {
-    Failure::new(ExitCode::CannotStart, error)
+fn cannot(error: impl std::error::Error + 'static) -> Failure {
+    Failure::of(ExitCode::CannotStart, &error)
 }
 
 /// Plans nodes with new ids and addresses.

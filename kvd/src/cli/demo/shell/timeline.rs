@@ -9,8 +9,8 @@ use kvd_timeline::{
 };
 
 use super::Shell;
+use crate::cli::demo::args::Format;
 use crate::cli::demo::cluster::DemoNode;
-use crate::cli::demo::conditions::Format;
 
 /// Records from this long before a window tell who led when it began.
 const CONTEXT_US: u64 = 120_000_000;

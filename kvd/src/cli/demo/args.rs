@@ -1,4 +1,4 @@
-//! The options that set the conditions of a demo. Pure.
+//! The options of `kvd demo`. Pure.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -7,23 +7,34 @@ use kvd_client::text::duration::parse_duration;
 
 use super::line::parse_share;
 
-/// Options of `kvd demo` for a bad network, slow disks, and a drawing at the end.
-#[derive(Clone, Debug, Default, clap::Args)]
-#[non_exhaustive]
-pub(crate) struct DemoConditions {
+/// `kvd demo`
+#[derive(Debug, clap::Args)]
+pub(crate) struct DemoArgs {
+    /// Number of nodes.
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=9))]
+    pub(crate) nodes: u8,
+    /// Directory for the data; without it a temporary directory is used and removed.
+    #[arg(long, value_name = "DIR")]
+    pub(crate) data_dir: Option<PathBuf>,
+    /// Execute the lines of a file (`-`: standard input) and stop at the first failure.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) script: Option<PathBuf>,
+    /// Serve until a signal, without the shell.
+    #[arg(long, conflicts_with = "script")]
+    pub(crate) no_shell: bool,
     /// Delay everything that nodes send to each other: 2ms.
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
-    pub latency: Option<Duration>,
+    pub(crate) latency: Option<Duration>,
     /// Drop a share of the datagrams between nodes: 1%.
     #[arg(long, value_name = "PERCENT", value_parser = parse_share)]
-    pub loss: Option<f64>,
+    pub(crate) loss: Option<f64>,
     /// Slow the disks: 10x makes each sync take ten times as long.
     #[arg(long, value_name = "FACTOR", value_parser = parse_factor)]
-    pub slow: Option<f64>,
+    pub(crate) slow: Option<f64>,
     /// Draw what the nodes did when the demo ends. The ending of FILE selects the format: .svg,
     /// .html or .md.
     #[arg(long, value_name = "FILE", value_parser = parse_drawing)]
-    pub timeline_out: Option<PathBuf>,
+    pub(crate) timeline_out: Option<PathBuf>,
 }
 
 /// Formats of a timeline in a file.
