@@ -26,8 +26,10 @@ use crate::endpoint::Shared;
 use crate::error::HandshakeError;
 use crate::event::NetEvent;
 use crate::foreign::peers::hosts;
-use crate::handshake::close_code;
-use crate::limits::{DIAL_ANSWER_TIMEOUT, PATIENT_DIAL_EVERY, QUICK_LOOKUP, YOUNG_LINK};
+use crate::handshake::{Refusal, close_code};
+use crate::limits::{
+    DIAL_ANSWER_TIMEOUT, PATIENT_DIAL_EVERY, QUICK_LOOKUP, WRONG_VERSION_PAUSE, YOUNG_LINK,
+};
 use crate::link;
 use crate::peer::{Peer, close};
 
@@ -56,6 +58,10 @@ pub(crate) async fn keep_link(shared: Arc<Shared>, peer: Arc<Peer>) {
                 })
                 .await;
         }
+        let least_pause = match outcome {
+            Err(HandshakeError::Refused(Refusal::WrongVersion)) => WRONG_VERSION_PAUSE,
+            _ => Duration::ZERO,
+        };
         match outcome {
             Ok(lived) => {
                 reported = None;
@@ -80,7 +86,7 @@ pub(crate) async fn keep_link(shared: Arc<Shared>, peer: Arc<Peer>) {
             }
         }
         tokio::select! {
-            () = tokio::time::sleep(backoff.next_delay()) => {}
+            () = tokio::time::sleep(backoff.next_delay().max(least_pause)) => {}
             () = peer.attention.notified() => {}
         }
     }

@@ -347,8 +347,8 @@ impl Endpoint {
     }
 
     /// Sets bytes that go with each later question and answer of this endpoint, at most
-    /// [`QUESTION_BYTES_MAX`](crate::limits::QUESTION_BYTES_MAX). Nodes whose release knows no
-    /// postscripts get none, so an application can say more without changing its questions.
+    /// [`QUESTION_BYTES_MAX`](crate::limits::QUESTION_BYTES_MAX). So an application can say more
+    /// without changing its questions.
     pub fn set_postscript(&self, postscript: Bytes) {
         self.shared.postscript.store(postscript.into());
     }

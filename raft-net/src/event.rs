@@ -134,6 +134,13 @@ pub enum NetEvent {
         /// The node, by its certificate.
         node: Identity,
     },
+    /// A node of a release before 0.1.4 has asked a question, and was refused. It need not be a peer.
+    TooOld {
+        /// The address of that node.
+        remote: SocketAddr,
+        /// The node, by its certificate.
+        node: Identity,
+    },
     /// This node refused another side, or the handshake with it failed. For logs.
     Refused {
         /// The address of the other side.

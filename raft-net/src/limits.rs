@@ -125,6 +125,10 @@ pub(crate) const DELIVER_AT_ONCE: usize = 64;
 /// link that lasted longer than this ends, the peer is dialled at once.
 pub(crate) const YOUNG_LINK: Duration = Duration::from_secs(1);
 
+/// The pause before a peer is dialled again that was refused for its version. It logs each attempt, and
+/// dials by itself after its upgrade.
+pub(crate) const WRONG_VERSION_PAUSE: Duration = Duration::from_secs(10);
+
 /// Maximum bytes of a hello frame. Ours is shorter; a newer version may have appended fields.
 pub(crate) const HELLO_BYTES_MAX: usize = 256;
 

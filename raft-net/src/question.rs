@@ -27,7 +27,7 @@ use crate::handshake::close_code;
 use crate::identity::{ANY_NODE_NAME, ClusterId, Identity};
 use crate::limits::{LINGER, NEW_PORT_AFTER, QUESTION_BYTES_MAX, SLOW_LOOKUP};
 use crate::peer::close;
-use crate::tls::{self, POSTSCRIPT_ALPN, QUESTION_ALPN, negotiated_alpn};
+use crate::tls::{self, QUESTION_ALPN, negotiated_alpn};
 
 /// A question of another node. If it is dropped, the asker gets an error.
 #[derive(Debug)]
@@ -73,7 +73,7 @@ pub struct Answer {
     pub node: u64,
     /// Its name, by its certificate.
     pub name: String,
-    /// The answer; `None` if the node runs a release that knows no questions.
+    /// The answer; `None` if the node runs a release before 0.1.4, which is not asked.
     pub payload: Option<Bytes>,
     /// The [postscript](crate::Endpoint::set_postscript) of the node, or no bytes.
     pub postscript: Bytes,
@@ -236,7 +236,7 @@ async fn ask_one(
         unreachable!("only a node is accepted as a server");
     };
     let (payload, postscript) = match negotiated_alpn(&connection).as_deref() {
-        Some(QUESTION_ALPN | POSTSCRIPT_ALPN) => {
+        Some(QUESTION_ALPN) => {
             let answer = exchange(&connection, &question).await?;
             (Some(answer.payload), answer.postscript)
         }
@@ -257,11 +257,11 @@ async fn exchange(
     question: &Letter,
 ) -> Result<Letter, ConnectError> {
     let (mut send, mut recv) = connection.open_bi().await.map_err(connect_error)?;
-    let written = question.write(connection, &mut send).await;
+    let written = question.write(&mut send).await;
     written.map_err(|error| lost_or_rejected(error.into()))?;
     // Dropping finishes the stream.
     drop(send);
-    match Letter::read(connection, &mut recv).await {
+    match Letter::read(&mut recv).await {
         Ok(answer) => Ok(answer),
         Err(quinn::ReadToEndError::Read(error)) => Err(lost_or_rejected(error.into())),
         Err(error @ quinn::ReadToEndError::TooLong) => Err(bad_server(&error)),
@@ -288,8 +288,18 @@ pub(crate) async fn answer(
     let from = asker
         .node_id()
         .ok_or(HandshakeError::Refused(Refusal::WrongRole))?;
+    let remote = canonical(connection.remote_address());
+    if negotiated_alpn(connection).as_deref() != Some(QUESTION_ALPN) {
+        shared
+            .emit(NetEvent::TooOld {
+                remote,
+                node: asker,
+            })
+            .await;
+        return Err(HandshakeError::Refused(Refusal::WrongVersion));
+    }
     let (mut send, mut recv) = connection.accept_bi().await?;
-    let letter = match Letter::read(connection, &mut recv).await {
+    let letter = match Letter::read(&mut recv).await {
         Ok(letter) => letter,
         Err(quinn::ReadToEndError::Read(error)) => return Err(CloseReason::from(error).into()),
         Err(quinn::ReadToEndError::TooLong) => {
@@ -310,16 +320,14 @@ pub(crate) async fn answer(
     let question = Question {
         from,
         asker,
-        remote: canonical(connection.remote_address()),
+        remote,
         payload: letter.payload,
         postscript: letter.postscript,
         answer,
     };
     shared.emit(NetEvent::Question(question)).await;
     if let Ok(answer) = answered.await {
-        let written = Letter::of(shared, answer)
-            .write(connection, &mut send)
-            .await;
+        let written = Letter::of(shared, answer).write(&mut send).await;
         written.map_err(CloseReason::from)?;
         drop(send);
         // The asker closes when it has the answer.

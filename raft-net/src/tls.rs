@@ -32,10 +32,10 @@ pub const PEER_ALPN: &[u8] = b"kvd-raft/1";
 pub const CLIENT_ALPN: &[u8] = b"kvd-client/1";
 
 /// Protocol of questions between nodes.
-pub const QUESTION_ALPN: &[u8] = b"kvd-question/1";
+pub const QUESTION_ALPN: &[u8] = b"kvd-question/2";
 
-/// The same, with a postscript in each direction.
-pub(crate) const POSTSCRIPT_ALPN: &[u8] = b"kvd-question/2";
+/// What the releases before 0.1.4 ask with. It is negotiated only to learn who asks, and to refuse it.
+pub(crate) const REFUSED_QUESTION_ALPN: &[u8] = b"kvd-question/1";
 
 /// Decides whether the owner of a certificate belongs to the right cluster.
 pub(crate) type ClusterRule = fn(&Credentials, &Identity, &CertificateDer<'_>) -> bool;
@@ -208,8 +208,8 @@ fn server_with(
         .with_client_cert_verifier(verifier)
         .with_single_cert(chain, key)
         .map_err(|error| error.to_string())?;
-    // The first one that the other side offers is chosen, and an asker offers the first three.
-    config.alpn_protocols = [POSTSCRIPT_ALPN, QUESTION_ALPN, PEER_ALPN, CLIENT_ALPN]
+    // The first one that the other side offers is chosen, and an asker offers that of peers too.
+    config.alpn_protocols = [QUESTION_ALPN, REFUSED_QUESTION_ALPN, PEER_ALPN, CLIENT_ALPN]
         .map(Vec::from)
         .to_vec();
     Ok(without_resumption(config))
@@ -275,10 +275,9 @@ pub(crate) fn quic_client(
 }
 
 /// The QUIC configuration of a node that asks. It offers the protocol of peers too, so that a
-/// release without questions completes the handshake and proves who it is.
+/// node that is too old completes the handshake and proves who it is.
 pub(crate) fn quic_asker(credentials: &Credentials) -> Result<quinn::ClientConfig, String> {
-    let mut config = rustls_client(credentials, POSTSCRIPT_ALPN)?;
-    config.alpn_protocols.push(QUESTION_ALPN.to_vec());
+    let mut config = rustls_client(credentials, QUESTION_ALPN)?;
     config.alpn_protocols.push(PEER_ALPN.to_vec());
     quic_from(config, client_transport(&ClientOptions::default()))
 }

@@ -64,22 +64,12 @@ pub enum BudgetSource {
 /// The part of a budget for the data and its history. Single messages take megabytes, so a small
 /// budget has less to spare.
 pub fn state_share(budget_bytes: u64) -> u64 {
-    share_beside(32 << 20, budget_bytes)
-}
-
-/// As [`state_share`], while a member runs release 0.1.2 or 0.1.3.
-#[doc(hidden)]
-pub fn earlier_state_share(budget_bytes: u64) -> u64 {
-    share_beside(64 << 20, budget_bytes)
-}
-
-fn share_beside(fixed_bytes: u64, budget_bytes: u64) -> u64 {
     (budget_bytes / 4 * 3)
-        .saturating_sub(fixed_bytes)
+        .saturating_sub(32 << 20)
         .max(small_state_share(budget_bytes))
 }
 
-/// As [`state_share`], while a member of an older release needs room for a second copy.
+/// The least [`state_share`]: one that leaves room for a second copy of the state.
 pub fn small_state_share(budget_bytes: u64) -> u64 {
     let buffers = (budget_bytes / 8 * 3).min(budget_bytes / 8 + (256 << 20));
     (budget_bytes - buffers) / 2

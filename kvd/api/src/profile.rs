@@ -48,8 +48,6 @@ pub struct Profile {
     pub has_peers_on_tcp: bool,
     /// Whether the only voter campaigns at its start.
     pub only_voter_campaigns: bool,
-    /// The oldest protocol between nodes that a member can have.
-    pub least_peer_protocol: u8,
 
     /// Whether waiting extends the timeout of the service manager. Playbooks for etcd count on a
     /// start that fails.
@@ -106,7 +104,6 @@ impl Profile {
         renames_newcomers: false,
         has_peers_on_tcp: false,
         only_voter_campaigns: false,
-        least_peer_protocol: 0,
         waiting_extends_start: true,
         wording: Wording::Kvd,
     };
@@ -131,7 +128,6 @@ impl Profile {
         renames_newcomers: true,
         has_peers_on_tcp: true,
         only_voter_campaigns: true,
-        least_peer_protocol: crate::feature::Feature::AS_ETCD.peer,
         waiting_extends_start: false,
         wording: Wording::Etcd,
     };

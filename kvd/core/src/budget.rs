@@ -9,8 +9,7 @@ use std::fmt;
 
 use kvd_api::limits::SessionLimits;
 use kvd_api::memory::{
-    beyond_the_state, data_limit, earlier_state_share, least_history_bytes, short_bytes,
-    small_state_share, state_share,
+    beyond_the_state, data_limit, least_history_bytes, short_bytes, small_state_share, state_share,
 };
 
 /// The smallest value of `limits.memory_bytes`.
@@ -41,16 +40,6 @@ impl Budget {
     /// The budget of a driver that was told none.
     pub const UNLIMITED: Budget = Budget(u64::MAX);
 
-    /// The share of the state while a member of an older release needs room for a second copy.
-    pub(crate) fn small_share(self) -> StateShare {
-        StateShare(small_state_share(self.0))
-    }
-
-    /// The share of the state while a member has the marks of release 0.1.2 or 0.1.3.
-    pub(crate) fn earlier_share(self) -> StateShare {
-        StateShare(earlier_state_share(self.0))
-    }
-
     /// The share of the state.
     pub fn share(self) -> StateShare {
         StateShare(state_share(self.0))
@@ -58,7 +47,7 @@ impl Budget {
 
     /// The largest state with which a node runs at all.
     pub(crate) fn state_bytes_max(self) -> u64 {
-        (2 * self.small_share().0).max(self.share().0 + self.0 / 16)
+        (2 * small_state_share(self.0)).max(self.share().0 + self.0 / 16)
     }
 
     /// The largest past state that a restart may pass through on its way to one of `present_bytes`.

@@ -255,7 +255,6 @@ impl Driver {
             } => self.handle_view(client, freshness, timeout_ms),
             Input::ClientGone(client) => {
                 replica.readers.slow.remove(&client);
-                replica.readers.older.remove(&client);
                 self.reads.forget_client(client);
                 self.watches.forget_client(client);
                 self.leases.forget_client(client);

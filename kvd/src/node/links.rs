@@ -25,7 +25,7 @@ use self::admission::Gate;
 pub(crate) use self::admission::note_held;
 use self::gathering::Gathering;
 use self::identity_file::IdentityFile;
-use self::knocks::Knocks;
+use self::knocks::{Handshake, Knocks};
 use self::newcomers::Newcomers;
 use self::other_cluster::OtherCluster;
 use self::probes::Probes;
@@ -42,7 +42,7 @@ use crate::node::data_fs::DataFs;
 use kvd_core::driver::{Input, Note};
 use kvd_core::peers::admission::{Admission, AdmissionOptions};
 use kvd_core::peers::lineage::Incarnation;
-use kvd_core::peers::wire::peer::PeerMessage;
+use kvd_core::peers::wire::peer::{PeerMessage, TOO_OLD};
 use kvd_core::peers::wire::postscript::Postscript;
 use kvd_core::storage::data_dir::REFUSALS;
 use kvd_core::storage::identity::NodeIdentity;
@@ -184,6 +184,17 @@ impl Links {
         self.addresses.follow_members(shared, &members, &removed);
     }
 
+    /// Handles a handshake that waits for its admission.
+    pub(super) fn handle_knock(&mut self, shared: &mut Shared, handshake: Handshake) {
+        let peer = handshake.peer;
+        if shared.admission.takes_protocol(peer, handshake.protocol) {
+            return self.knocks.handle(shared, handshake);
+        }
+        handshake.refuse(Refusal::WrongVersion);
+        warn_of_too_old(shared, &shared.driver.name_of(NodeId(peer)));
+        self.gate.note_outsiders(shared);
+    }
+
     /// Handles a new link, whose handshake carries the incarnation of the peer.
     pub(super) fn peer_up(
         &mut self,
@@ -197,7 +208,7 @@ impl Links {
         };
         shared.admission.note_last(shared.driver.last_index().0);
         shared.admission.link_up(peer, present, hello.version);
-        self.addresses.found_peer(shared, peer, hello);
+        self.addresses.found_peer(shared, peer);
         self.follow_admission(shared)
     }
 
@@ -208,8 +219,7 @@ impl Links {
         self.follow_admission(shared)
     }
 
-    /// Handles the refusal of a peer. A peer of an older release refuses this node if it has met a
-    /// later start of it.
+    /// Handles the refusal of a peer.
     pub(super) fn refused_by(
         &mut self,
         shared: &mut Shared,
@@ -226,14 +236,13 @@ impl Links {
         if refusal == Refusal::Removed {
             shared.driver.step(Input::Removed { by: NodeId(peer) });
         }
-        if let Refusal::StaleIncarnation {
-            seen: (counter, id),
-        } = refusal
+        let Incarnation { counter, id } = Incarnation::LEFT_BEHIND;
+        if refusal
+            == (Refusal::StaleIncarnation {
+                seen: (counter, id),
+            })
         {
-            match (Incarnation { counter, id }) {
-                Incarnation::LEFT_BEHIND => self.questions.note_exclusion(shared, peer),
-                seen => shared.admission.refused_by_older(peer, seen),
-            }
+            self.questions.note_exclusion(shared, peer);
         }
         self.questions.ask_around(shared, &self.addresses);
         self.follow_admission(shared)
@@ -279,8 +288,7 @@ impl Links {
                 self.gathering.send_records(shared, recorder, from, ask);
             }
             PeerMessage::Records(answer) if is_open => {
-                self.gathering
-                    .take_records(shared, &self.addresses, from, &answer);
+                self.gathering.take_records(shared, from, &answer);
             }
             message if is_open => return Ok(Some(message)),
             _ => tracing::debug!(from, "message from a peer that does not take part dropped"),
@@ -328,5 +336,12 @@ impl Links {
         let (survey, sources) = self.survey(shared);
         survey.follow(&sources);
         self.gathering.tick(shared, &self.addresses);
+    }
+}
+
+/// Logs that a node was refused for its release. It tries again all the time.
+pub(super) fn warn_of_too_old(shared: &Shared, name: &str) {
+    if shared.problems.is_new(&format!("release of {name}"), "") {
+        tracing::warn!("{name} {TOO_OLD}");
     }
 }

@@ -11,7 +11,6 @@ use std::sync::Arc;
 
 use kvd_api::auth::{Principal, Role};
 use kvd_api::cause::Phrase;
-use kvd_api::feature::Feature;
 use kvd_api::protocol::{Refusal, Request, RequestFrame, Response};
 use kvd_api::quota::{Claim, Quotas};
 use kvd_core::driver::ClientId;
@@ -123,8 +122,6 @@ impl Tunnels {
             "no link to it"
         } else if !shared.admission.is_open(member) {
             "its link is not admitted"
-        } else if !shared.driver.peer_knows(NodeId(member), Feature::TUNNELS) {
-            Phrase::NoTunnels.text()
         } else if free > 0
             && let Ok(claim) = self.quotas.take(user.borrowed(), free, TUNNELS_MAX)
         {

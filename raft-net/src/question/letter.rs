@@ -1,14 +1,10 @@
-//! A question or an answer on its stream.
-//!
-//! In the first version of the protocol, the stream is the payload. In the second, a frame with the
-//! postscript comes before it.
+//! A question or an answer on its stream: a frame with the postscript, and then the payload.
 
 use bytes::{Buf as _, Bytes};
-use quinn::{Connection, ReadToEndError, RecvStream, SendStream, WriteError};
+use quinn::{ReadToEndError, RecvStream, SendStream, WriteError};
 
 use crate::endpoint::Shared;
 use crate::limits::QUESTION_BYTES_MAX;
-use crate::tls::{POSTSCRIPT_ALPN, negotiated_alpn};
 
 #[derive(Clone)]
 pub(super) struct Letter {
@@ -34,27 +30,14 @@ impl Letter {
         }
     }
 
-    pub(super) async fn write(
-        &self,
-        connection: &Connection,
-        stream: &mut SendStream,
-    ) -> Result<(), WriteError> {
-        if has_postscripts(connection) {
-            let length = u32::try_from(self.postscript.len()).unwrap_or(u32::MAX);
-            stream.write_all(&length.to_le_bytes()).await?;
-            stream.write_all(&self.postscript).await?;
-        }
+    pub(super) async fn write(&self, stream: &mut SendStream) -> Result<(), WriteError> {
+        let length = u32::try_from(self.postscript.len()).unwrap_or(u32::MAX);
+        stream.write_all(&length.to_le_bytes()).await?;
+        stream.write_all(&self.postscript).await?;
         stream.write_all(&self.payload).await
     }
 
-    pub(super) async fn read(
-        connection: &Connection,
-        stream: &mut RecvStream,
-    ) -> Result<Letter, ReadToEndError> {
-        if !has_postscripts(connection) {
-            let payload = stream.read_to_end(QUESTION_BYTES_MAX).await?;
-            return Ok(Letter::plain(payload.into()));
-        }
+    pub(super) async fn read(stream: &mut RecvStream) -> Result<Letter, ReadToEndError> {
         let bytes_max = size_of::<u32>() + 2 * QUESTION_BYTES_MAX;
         let bytes = stream.read_to_end(bytes_max).await?;
         Letter::split(bytes.into()).ok_or(ReadToEndError::TooLong)
@@ -69,10 +52,6 @@ impl Letter {
             payload,
         })
     }
-}
-
-fn has_postscripts(connection: &Connection) -> bool {
-    negotiated_alpn(connection).as_deref() == Some(POSTSCRIPT_ALPN)
 }
 
 #[cfg(test)]

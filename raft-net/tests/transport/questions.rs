@@ -7,6 +7,7 @@ use raft_net::pki::Authority;
 use raft_net::{ClusterId, ConnectError, NetEvent, Question, ask};
 
 use crate::common::{Node, any_port, authority, credentials, name, node_credentials};
+use crate::stranger::Stranger;
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -57,4 +58,23 @@ async fn only_nodes_of_the_cluster_may_ask() {
         );
         assert!(is_refused, "{error:?}");
     }
+}
+
+#[tokio::test]
+async fn question_of_a_release_before_0_1_4_is_refused_and_reported() {
+    let authority = authority();
+    let mut asked = Node::start(&node_credentials(&authority, 1), 1, 1, any_port());
+    let remote = asked.address().address.parse().unwrap();
+    let own = authority.issue_node(&name(2), 2, 9, &[]).unwrap();
+    let alpn = b"kvd-question/1";
+    let asker = Stranger::connect(remote, "node.kvd", alpn, &authority, Some(&own)).await;
+    let asker = asker.unwrap();
+    let too_old = |event| match event {
+        NetEvent::TooOld { node, .. } => node.node_id(),
+        NetEvent::Question(_) => panic!("the question is passed on"),
+        _ => None,
+    };
+    assert_eq!(asked.until(too_old).await, 2);
+    let reason = asker.connection.closed().await.to_string();
+    assert!(reason.contains("no common protocol version"), "{reason}");
 }

@@ -19,6 +19,7 @@ mod event_source;
 mod examples;
 mod expiry;
 mod flood;
+mod floor;
 mod from_etcd;
 mod full_disk;
 mod hanging;

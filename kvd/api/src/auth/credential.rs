@@ -11,7 +11,6 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use serde::{Deserialize, Serialize};
 
 use super::{Principal, PrincipalRef};
-use crate::feature::Feature;
 
 /// A control character, which no name has.
 const SEPARATOR: u8 = 0x1f;
@@ -140,26 +139,6 @@ impl<'a> PrincipalRef<'a> {
             id: u64::from_str_radix(id, 16).ok()?,
             since_s: u32::from_str_radix(since, 16).ok()?,
         })
-    }
-
-    /// The same user with what a member understands of its credential. It would take the rest for a part
-    /// of the name.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn known_to(self, knows: impl Fn(Feature) -> bool) -> PrincipalRef<'a> {
-        if knows(Feature::GUARD) {
-            return self;
-        }
-        let kept = if knows(Feature::RIGHTS) {
-            SUFFIX_BYTES
-        } else {
-            0
-        };
-        let name = self
-            .name
-            .get(..self.user().len() + kept)
-            .unwrap_or(self.name);
-        PrincipalRef { name, ..self }
     }
 
     /// Whether the credential is a password. This is quicker than reading it.

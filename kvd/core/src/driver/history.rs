@@ -2,7 +2,6 @@
 
 use kvd_api::command::Command;
 use kvd_api::etcd::EtcdChange;
-use kvd_api::feature::Feature;
 use kvd_api::history::{HistoryChange, HistoryLimits};
 use kvd_api::protocol::Refusal;
 use kvd_store::store::Store;
@@ -15,7 +14,6 @@ use super::space;
 use super::space::INTERNAL_ENTRY_BYTES;
 use super::space::reserve;
 use super::time::Tick;
-use super::versions::{met_without, older_members};
 use crate::tick::TICK_MS;
 
 /// Ticks between two checks of the limits.
@@ -94,10 +92,7 @@ impl History {
         let revision = replica.store.oldest_change();
         let asked = &mut replica.space.compacted_for_room;
         asked.take_if(|asked| *asked < revision);
-        if *asked != Some(revision)
-            || !replica.cluster_knows(Feature::RESERVE)
-            || !has_room_to_compact(replica)
-        {
+        if *asked != Some(revision) || !has_room_to_compact(replica) {
             return false;
         }
         let command = Command::History(HistoryChange::CompactThrough { revision });
@@ -193,15 +188,9 @@ pub(super) fn without_history(replica: &Replica) -> Option<Refusal> {
     if replica.store.has_history() {
         return None;
     }
-    // The release of an absent member is unknown, and the log may not be applied yet.
-    if replica.leader.is_none() && met_without(Feature::HISTORY, replica).is_empty() {
+    // The log may not be applied yet.
+    if replica.leader.is_none() {
         return Some(replica.no_leader());
-    }
-    if !replica.cluster_knows(Feature::HISTORY) {
-        return Some(older_members(
-            replica.members_without(Feature::HISTORY),
-            replica,
-        ));
     }
     // The client tries again.
     let detail = "the history of this cluster is about to begin".into();

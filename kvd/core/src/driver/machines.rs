@@ -1,7 +1,6 @@
 //! Which versions of users' state machines the members have. A member stops at a command that it
 //! cannot run, so the leader takes a new version only when all have announced it.
 
-use kvd_api::feature::Feature;
 use kvd_api::protocol::Refusal;
 use raft_core::NodeId;
 
@@ -19,7 +18,7 @@ impl Replica {
                 .machine_programs()
                 .map(|(name, version)| (name.to_owned(), version)),
         );
-        if !own.is_empty() && self.versions.peer_knows(peer, Feature::MACHINE_VERSIONS) {
+        if !own.is_empty() {
             self.send(peer, PeerMessage::Machines(own));
         }
     }

@@ -12,7 +12,6 @@ mod warnings;
 use std::collections::BTreeMap;
 
 use kvd_api::command::Command;
-use kvd_api::feature::Feature;
 use kvd_api::history::{HistoryChange, Retention};
 use kvd_api::memory::BudgetSource;
 use kvd_store::store::{Repacking, Store};
@@ -22,9 +21,8 @@ use super::Driver;
 use super::history::cut_before;
 use super::replica::Replica;
 use super::time::Tick;
-use super::versions::met_without;
 use super::writes::Writes;
-use crate::budget::{Budget, StateShare};
+use crate::budget::Budget;
 use crate::peers::wire::memory::MemoryReport;
 use crate::peers::wire::peer::PeerMessage;
 use crate::storage::log_cache::CACHE_BYTES;
@@ -41,12 +39,8 @@ const REPACK_BYTES: usize = 512 << 10;
 /// What this node knows of the memory of the members.
 #[derive(Debug, Default)]
 pub(super) struct Memory {
-    /// The last report of each member, this node included. Release `b645346` reports nothing.
+    /// The last report of each member, this node included.
     reports: BTreeMap<NodeId, MemoryReport>,
-    /// All members can do without a second copy of the state, and can end idle sessions.
-    pub(super) all_have_account: bool,
-    /// The same for [`Feature::LARGE_SHARE`].
-    all_have_large_share: bool,
     pub(super) usage: Usage,
     /// The room in the history for which a write has waited in this tick.
     pub(super) wanted_bytes: u64,
@@ -150,30 +144,15 @@ impl Budgets<'_> {
         Some(Budget(report.budget_bytes))
     }
 
-    /// The share of the state in a budget of this cluster.
-    fn share(&self, budget: Budget) -> StateShare {
-        if self.replica.memory.all_have_large_share {
-            budget.share()
-        } else if self.replica.memory.all_have_account {
-            budget.earlier_share()
-        } else {
-            budget.small_share()
-        }
-    }
-
     /// What the data can still grow by in this budget.
     fn data_room(&self, budget: Budget) -> u64 {
-        let limit = self.share(budget).data_bytes();
+        let limit = budget.share().data_bytes();
         limit.saturating_sub(data_bytes(&self.replica.store))
     }
 
-    /// The most sessions. A budget lowers that only if the leader can end the idle ones.
+    /// The most sessions.
     pub(super) fn sessions_max(&self) -> usize {
-        if self.replica.memory.all_have_account {
-            self.smallest().0.sessions_max()
-        } else {
-            Budget::UNLIMITED.sessions_max()
-        }
+        self.smallest().0.sessions_max()
     }
 
     /// For the writes that wait at this node. Those that wait for memory must not keep it exhausted.
@@ -189,7 +168,7 @@ impl Budgets<'_> {
     /// The history uses what the data leaves, unless a member needs that for its clients.
     fn history_room(&self) -> u64 {
         let (store, (budget, _)) = (&self.replica.store, self.smallest());
-        let share = self.share(budget);
+        let share = budget.share();
         let reserved = self.exhausted().map_or(0, |_| share.data_bytes());
         let room = share.history_bytes(reserved.max(data_bytes(store) + store.session_bytes()));
         // Programs that are run in the same pod need memory faster than a node can free it.
@@ -255,8 +234,6 @@ pub(super) fn note_refusal(replica: &mut Replica) {
 
 /// Takes a measurement of this node.
 pub(super) fn note_own(budget_bytes: u64, is_exhausted: bool, replica: &mut Replica) {
-    // A single node leads before its first tick.
-    follow_versions(replica);
     let report = MemoryReport {
         budget_bytes,
         is_exhausted,
@@ -270,7 +247,6 @@ pub(super) fn note_own(budget_bytes: u64, is_exhausted: bool, replica: &mut Repl
 }
 
 pub(super) fn tick(writes: &mut Writes, replica: &mut Replica) {
-    follow_versions(replica);
     let bytes = replica.store.memory_bytes();
     let before = std::mem::replace(&mut replica.memory.state_bytes, bytes);
     replica.memory.turnover += before.saturating_sub(bytes);
@@ -280,14 +256,6 @@ pub(super) fn tick(writes: &mut Writes, replica: &mut Replica) {
         send_report(replica.links.clone(), replica);
         ask_for_compaction(writes, replica);
     }
-}
-
-fn follow_versions(replica: &mut Replica) {
-    let all_have =
-        |feature| replica.cluster_knows(feature) && met_without(feature, replica).is_empty();
-    let (account, large_share) = (all_have(Feature::ACCOUNT), all_have(Feature::LARGE_SHARE));
-    replica.memory.all_have_account = account;
-    replica.memory.all_have_large_share = large_share;
 }
 
 fn repack(replica: &mut Replica) {
@@ -347,9 +315,7 @@ pub(super) fn send_report(peers: impl IntoIterator<Item = NodeId>, replica: &mut
         report.applied = replica.store.applied_index();
     }
     for peer in peers {
-        if replica.versions.peer_knows(peer, Feature::MEMORY) {
-            replica.send(peer, PeerMessage::Memory(report));
-        }
+        replica.send(peer, PeerMessage::Memory(report));
     }
 }
 

@@ -378,7 +378,7 @@ impl Reads {
         let now = replica.uptime();
         let is_late = |read: &Due| {
             let has_timeout = !matches!(read.wanted, Wanted::NextPage(..));
-            has_timeout && read.deadline <= now && !replica.readers.older.contains(&read.by.client)
+            has_timeout && read.deadline <= now
         };
         for read in self.due.take_large_if(is_late) {
             let budget = Budgets::of(replica).own();

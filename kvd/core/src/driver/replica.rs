@@ -246,9 +246,9 @@ impl Replica {
     /// Which founding members a new cluster still waits for; `None` once it is founded.
     fn bootstrap_text(&self) -> Option<String> {
         let awaited = &self.outsiders.awaited;
-        let name = |(id, is_older): &(u64, bool)| {
+        let name = |id: &u64| {
             let name = self.name_of(NodeId(*id));
-            if *is_older {
+            if self.outsiders.too_old.contains(id) {
                 format!("{name} (upgrade it)")
             } else {
                 name
@@ -259,7 +259,7 @@ impl Replica {
         let names = (!names.is_empty()).then(|| names.join(", "))?;
         if let Some(why) = awaited
             .iter()
-            .find_map(|(id, _)| self.address_problems.get(&NodeId(*id)))
+            .find_map(|id| self.address_problems.get(&NodeId(*id)))
         {
             return Some(format!(
                 "this node has no data yet, and waits for {names}, but cannot dial {why}"

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use kvd_api::auth::{Operation, Principal, Role};
 use kvd_api::control::NodeOrder;
-use kvd_api::feature::Feature;
 use kvd_api::protocol::{
     CLIENT_PROTOCOL, CLIENT_VERSION, Consistency, Member, MemberAddress, Refusal, Request,
     RequestFrame, Response,
@@ -30,11 +29,6 @@ impl Driver {
     /// Decides the rights for a request that another part of the node answers.
     pub fn authorize(&self, principal: &Principal, request: &Request) -> Result<(), Refusal> {
         self.replica.admit(principal, request, request.row())
-    }
-
-    /// Whether all members can apply a change of the rights, as far as this node knows.
-    pub fn can_change_rights(&self) -> bool {
-        self.replica.cluster_knows(Feature::RIGHTS)
     }
 
     /// The refusal of a request for which the principal lacks the right, or this node the state.
@@ -162,9 +156,6 @@ impl Driver {
         let replica = &mut self.replica;
         match body {
             Request::Hello { version, program } => {
-                if version == u16::from(CLIENT_VERSION) {
-                    replica.readers.older.insert(client);
-                }
                 let response = replica.greet(version, &program);
                 replica.answer(client, id, response);
             }

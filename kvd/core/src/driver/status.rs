@@ -10,7 +10,6 @@ use std::collections::BTreeMap;
 
 use kvd_api::cause::Phrase;
 use kvd_api::etcd::Alarm;
-use kvd_api::feature::Feature;
 use kvd_api::health::Vitals;
 use kvd_api::health::probe::{Trouble, Troubles};
 use kvd_api::protocol::{Concern, Response};
@@ -196,11 +195,6 @@ impl Driver {
         vitals.standstill = self.standstill.text(replica);
         vitals.outgoing_voters = outgoing.map(|id| replica.name_of(*id)).collect();
         vitals
-    }
-
-    /// Whether a peer has announced a feature.
-    pub fn peer_knows(&self, peer: NodeId, feature: Feature) -> bool {
-        self.replica.versions.peer_knows(peer, feature)
     }
 
     /// What the probes of this node look at.

@@ -9,6 +9,7 @@ use kvd_api::protocol::Refusal;
 use raft_core::{NodeId, Term};
 
 use super::replica::Replica;
+use crate::peers::wire::peer::PEER_VERSION_MIN;
 
 #[derive(Debug, Default)]
 pub(super) struct Versions {
@@ -16,8 +17,6 @@ pub(super) struct Versions {
     announced: BTreeMap<NodeId, u16>,
     /// The term in which this node has proposed the beginning of a version, and that version.
     begun: Option<(Term, Feature)>,
-    /// The protocol that a member is known to have before its first link.
-    pub(super) least: u16,
     /// Users count only while auth is on, as under etcd's flags.
     pub(super) users_need_auth: bool,
 }
@@ -27,9 +26,11 @@ impl Versions {
         self.announced.insert(peer, protocol);
     }
 
-    /// Whether a peer has announced a feature.
+    /// Whether a peer knows a feature. One that was not met knows those of the floor, because it gets
+    /// no link otherwise.
     pub(super) fn peer_knows(&self, peer: NodeId, feature: Feature) -> bool {
-        feature.is_known_by_peer(*self.announced.get(&peer).unwrap_or(&self.least))
+        let announced = self.announced.get(&peer).copied();
+        feature.is_known_by_peer(announced.unwrap_or(PEER_VERSION_MIN.into()))
     }
 
     /// Whether a peer has had a link since this node started.
@@ -64,18 +65,17 @@ impl Replica {
             Command::BeginVersion10 { holds_users }
         } else if self.store.has_begun_version_9() {
             return;
-        } else if self.cluster_knows(Feature::VERSION_9) {
-            Command::BeginVersion9
-        } else if self.store.has_begun_version_8() {
+        } else if !self.outsiders.too_old.is_empty() {
+            // A later leader of 0.1.4 would send the entry to the refused member, which would exit.
             return;
         } else {
-            Command::BeginVersion8
+            Command::BeginVersion9
         };
         let begun = Some((self.node.term(), command.row().feature));
         if self.versions.begun == begun || self.lacks_state() || !self.can_renew() {
             return;
         }
-        // This fails beside an older member, or if the core takes no entry and so no write either.
+        // This fails if the core takes no entry and so no write either.
         if self.propose_internal(&command).is_ok() {
             self.versions.begun = begun;
         }
@@ -88,19 +88,14 @@ impl Replica {
     }
 }
 
-/// The members that lacked a feature when this node last met them.
-pub(super) fn met_without(feature: Feature, replica: &Replica) -> Vec<NodeId> {
-    let without = replica.members_without(feature);
-    without.filter(|id| replica.versions.has_met(*id)).collect()
-}
-
 /// Refuses to promote a learner that is known to be too old for the state. It may store the log
 /// faster than it applies it, and would stop as a voter.
 pub(super) fn check_learner(id: NodeId, replica: &Replica) -> Result<(), Refusal> {
-    match met_without(replica.store.feature(), replica).contains(&id) {
-        true => Err(older_members([id], replica)),
-        false => Ok(()),
+    let versions = &replica.versions;
+    if versions.has_met(id) && !versions.peer_knows(id, replica.store.feature()) {
+        return Err(older_members([id], replica));
     }
+    Ok(())
 }
 
 /// The refusal of a request that these members may not know.

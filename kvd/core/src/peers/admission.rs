@@ -31,14 +31,12 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use raft_net::Refusal;
-
 pub use self::door::Knock;
 
 use self::door::Door;
-use crate::peers::lineage::{Incarnation, Lacks, Lineage, Outsiders, Refused, Starts, objection};
+use crate::peers::lineage::{Incarnation, Lacks, Lineage, Outsiders, Refused, Starts};
 use crate::peers::wire::lineage::{LineageBody, LineageMessage, Statement};
-use crate::peers::wire::peer::{CALL_PROTOCOL, LINEAGE_PROTOCOL};
+use crate::peers::wire::peer::PEER_VERSION_MIN;
 
 /// Ticks after which changed held indexes are stored, unless something else is stored earlier.
 const HELD_STORE_TICKS: u64 = 60_000 / crate::tick::TICK_MS;
@@ -86,13 +84,6 @@ pub enum Action {
         /// The peer.
         peer: u64,
     },
-    /// Close the link to a peer of an older release.
-    Refuse {
-        /// The peer.
-        peer: u64,
-        /// The reason, in a form that the older release knows.
-        refusal: Refusal,
-    },
     /// This data directory may no longer take part, which its identity file durably says. End the
     /// process once its last messages have left.
     End(Refused),
@@ -109,11 +100,6 @@ enum Pending {
     /// Tell the peer on the link of this number that its incarnation is stored.
     Open {
         to: u64,
-        link: u64,
-    },
-    /// The incarnation of a peer of an older release is stored.
-    Older {
-        peer: u64,
         link: u64,
     },
     End(Refused),
@@ -152,21 +138,11 @@ struct Link {
 }
 
 impl Link {
-    fn has_lineage(&self) -> bool {
-        self.protocol >= LINEAGE_PROTOCOL
-    }
-
-    fn answers_calls(&self) -> bool {
-        self.protocol >= CALL_PROTOCOL
-    }
-
     /// Whether the peer has proven that its directory has been through this incarnation.
     fn proves(&self, one: Incarnation) -> bool {
-        match &self.starts {
-            Some(starts) => starts.contains(one),
-            None if self.has_lineage() => false,
-            None => objection(&BTreeSet::from([one]), self.present).is_none(),
-        }
+        self.starts
+            .as_ref()
+            .is_some_and(|starts| starts.contains(one))
     }
 }
 
@@ -193,6 +169,7 @@ pub struct Admission {
     pending: VecDeque<(u64, Pending)>,
     refused: BTreeMap<u64, Lacks>,
     doubled: BTreeSet<u64>,
+    too_old: BTreeSet<u64>,
     actions: Vec<Action>,
 }
 
@@ -225,6 +202,7 @@ impl Admission {
             pending: VecDeque::new(),
             refused: BTreeMap::new(),
             doubled: BTreeSet::new(),
+            too_old: BTreeSet::new(),
             actions: Vec::new(),
         };
         if admission.founders.is_empty() && is_founder && !admission.lineage.founded {
@@ -282,6 +260,7 @@ impl Admission {
     pub fn outsiders(&self) -> Outsiders {
         Outsiders {
             awaited: self.awaited(),
+            too_old: self.too_old.clone(),
             refused: self.refused.clone(),
             doubled: self.doubled.clone(),
         }
@@ -297,6 +276,26 @@ impl Admission {
     /// [`link_up`](Admission::link_up).
     pub fn note_last(&mut self, last: u64) {
         self.last = Some(last);
+    }
+
+    /// Whether a peer that announces this protocol in its handshake may have a link. A refused one is
+    /// among the [`outsiders`](Admission::outsiders) until it has a link or is removed.
+    pub fn takes_protocol(&mut self, peer: u64, protocol: u16) -> bool {
+        if protocol >= u16::from(PEER_VERSION_MIN) {
+            return true;
+        }
+        self.too_old.insert(peer);
+        // The first release stores the start in each hello that it gets.
+        self.announce_start();
+        false
+    }
+
+    /// A start that no peer knows may be dropped from the record. So it must be marked as
+    /// announced there before the first peer learns of it.
+    fn announce_start(&mut self) {
+        if self.lineage.starts.announce() {
+            self.change();
+        }
     }
 
     /// Reports a new link to a peer. `present` and `protocol` come from the handshake.
@@ -319,18 +318,10 @@ impl Admission {
             is_up: false,
             is_behind: false,
         };
-        let has_lineage = link.has_lineage();
         self.links.insert(peer, link);
-        // A start that no peer knows may be dropped from the record. So it must be marked as
-        // announced there before the first peer learns of it.
-        if self.lineage.starts.announce() {
-            self.change();
-        }
-        if has_lineage {
-            self.queue_statement(peer);
-        } else {
-            self.check_older(peer);
-        }
+        self.too_old.remove(&peer);
+        self.announce_start();
+        self.queue_statement(peer);
     }
 
     /// Reports that the link to a peer is down.
@@ -347,7 +338,7 @@ impl Admission {
             return;
         };
         let is_copy = message.number <= link.last_received;
-        if is_copy || !link.has_lineage() || self.lineage.final_refusal(self.node).is_some() {
+        if is_copy || self.lineage.final_refusal(self.node).is_some() {
             return;
         }
         link.last_received = message.number;
@@ -411,16 +402,11 @@ impl Admission {
         known.held.retain(|member, _| !removed.contains(member));
         self.refused.retain(|member, _| !removed.contains(member));
         self.doubled.retain(|member| !removed.contains(member));
+        self.too_old.retain(|member| !removed.contains(member));
         self.door.forget(removed);
         if self.lineage.known.met.len() < before {
             self.change();
         }
-    }
-
-    /// Reports that a peer of an older release has closed the link because it has met a later start
-    /// of this node.
-    pub fn refused_by_older(&mut self, by: u64, seen: Incarnation) {
-        self.end(by, Lacks::incarnation(seen));
     }
 
     /// Ends the node because a recovery has left it behind, as it has learned from `by`.
@@ -468,19 +454,13 @@ impl Admission {
                 }
             }
             Pending::Open { to, link } => {
-                if self.open(to, link, [true, false]) {
+                if self.open(to, link) {
                     self.send(to, LineageBody::Open);
                     self.maybe_up(to);
                 }
             }
-            Pending::Older { peer, link } => {
-                if self.open(peer, link, [true; 2]) {
-                    self.maybe_up(peer);
-                }
-            }
             Pending::End(refused) => {
-                let links = self.links.iter().filter(|(_, link)| link.has_lineage());
-                let peers: Vec<u64> = links.map(|(peer, _)| *peer).collect();
+                let peers: Vec<u64> = self.links.keys().copied().collect();
                 for peer in peers {
                     self.send(peer, LineageBody::Refused(refused.why));
                 }
@@ -494,16 +474,14 @@ impl Admission {
         link.is_some_and(|link| link.number == number)
     }
 
-    /// Opens the given ends of a link, unless the link was replaced or its peer was refused
+    /// Opens this end of a link, unless the link was replaced or its peer was refused
     /// meanwhile.
-    fn open(&mut self, peer: u64, number: u64, ends: [bool; 2]) -> bool {
+    fn open(&mut self, peer: u64, number: u64) -> bool {
         let link = self.links.get_mut(&peer);
         let Some(link) = link.filter(|link| link.number == number && link.admitted) else {
             return false;
         };
-        for (end, opens) in link.opened.iter_mut().zip(ends) {
-            *end |= opens;
-        }
+        link.opened[0] = true;
         true
     }
 
@@ -524,7 +502,7 @@ impl Admission {
             return;
         };
         link.stated = true;
-        link.stated_last = self.last.filter(|_| link.answers_calls());
+        link.stated_last = self.last;
         let body = match link.stated_last {
             Some(last) => LineageBody::StatementWithLog { statement, last },
             None => LineageBody::Statement(statement),
@@ -534,7 +512,7 @@ impl Admission {
 
     /// Sends a peer the starts of this node and what it knows, once all of it is stored.
     fn queue_statement(&mut self, to: u64) {
-        if let Some(link) = self.links.get(&to).filter(|link| link.has_lineage()) {
+        if let Some(link) = self.links.get(&to) {
             let link = link.number;
             self.after_store(Pending::Statement { to, link });
         }
@@ -554,9 +532,6 @@ impl Admission {
         };
         link.is_behind = false;
         let opened = link.opened[0];
-        if !link.has_lineage() {
-            return;
-        }
         if !self.lineage.founded {
             return self.queue_statement(peer);
         }

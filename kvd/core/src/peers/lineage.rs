@@ -371,27 +371,14 @@ impl fmt::Display for Lacks {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Outsiders {
-    /// Founding members that must be met before the cluster is founded, and whether each runs a
-    /// release that cannot found one.
-    pub awaited: Vec<(u64, bool)>,
+    /// Founding members that must be met before the cluster is founded.
+    pub awaited: Vec<u64>,
+    /// Members that were refused at their last handshake, because their release is too old.
+    pub too_old: BTreeSet<u64>,
     /// Members whose data directory may not take part, and what it lacks.
     pub refused: BTreeMap<u64, Lacks>,
     /// Members of which two data directories were started.
     pub doubled: BTreeSet<u64>,
-}
-
-/// Checks a peer of a release that presents only its present incarnation, and returns the known
-/// incarnation that contradicts it. The counter must not be lower than a known one, nor equal to it
-/// with another id. If the creation of its directory is known, the directory was once started with
-/// a newer release, so this one is an older copy.
-#[must_use]
-pub fn objection(known: &BTreeSet<Incarnation>, present: Incarnation) -> Option<Incarnation> {
-    let contradicts = |one: &Incarnation| {
-        one.counter == 0
-            || one.counter > present.counter
-            || one.counter == present.counter && one.id != present.id
-    };
-    known.iter().rev().copied().find(contradicts)
 }
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! What a leader does for an empty node that asks for a place.
 
 use kvd_api::etcd::EtcdChange;
-use kvd_api::feature::Feature;
 use kvd_api::members::MemberState;
 use kvd_api::protocol::{MemberAddress, MemberRequest};
 use kvd_api::rights::RightsChange;
@@ -10,7 +9,7 @@ use kvd_core::peers::wire::inquiry::{Application, Stage};
 
 use crate::freeing::run_as_admin;
 use crate::history::{cluster, set};
-use crate::make::{peer_up_with, present_peer_up};
+use crate::make::present_peer_up;
 use crate::members::{address, ids};
 use crate::world::{CLUSTER, ET, World};
 
@@ -144,15 +143,11 @@ fn entry_that_has_started_or_has_a_token_is_not_given_away() {
 }
 
 #[test]
-fn binding_waits_for_an_older_node_but_not_for_another_entry() {
+fn binding_does_not_wait_for_another_entry() {
     let mut world = cluster();
-    world.handle(1, peer_up_with(3, Feature::GUARD));
     add_entry(&mut world, 4);
     add_entry(&mut world, 5);
     let newcomer = application(40, 4, None);
-    let refusal = apply(&mut world, &newcomer, &found_at(4)).unwrap();
-    assert!(refusal.contains("n3 may be older"), "{refusal}");
-    world.handle(1, present_peer_up(3));
     assert_eq!(apply(&mut world, &newcomer, &found_at(4)), None);
     assert_eq!(bound_to(&world, 40), Some(4));
 }

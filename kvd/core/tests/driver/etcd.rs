@@ -1,20 +1,17 @@
 //! The commands of etcd's API, and the views from which its listener answers.
 
 use bytes::Bytes;
-use kvd_api::auth::{Principal, Role};
 use kvd_api::command::{Command, OpResult};
 use kvd_api::etcd::EtcdChange;
-use kvd_api::feature::Feature;
 use kvd_api::nested::{Action, NestedTxn, VALUE_BYTES};
-use kvd_api::protocol::{Refusal, Request};
+use kvd_api::protocol::Refusal;
 use kvd_api::span::Span;
 use kvd_store::view::Freshness::{Linearizable, Local, Revision};
 use raft_core::Term;
 
 use crate::freeing::run_as_admin;
 use crate::full_disk::fill;
-use crate::history::{cluster, cluster_with_older_n3, set};
-use crate::make::{peer_up_with, present_peer_up};
+use crate::history::{cluster, set, without_n3};
 use crate::world::{ET, PATIENCE, World, Write};
 
 fn put(key: &'static str, value: impl Into<Bytes>) -> Action {
@@ -42,15 +39,6 @@ fn compact(revision: u64) -> Command {
     EtcdChange::Compact { revision }.into()
 }
 
-fn assert_waits_for(world: &mut World, member: &str) {
-    for command in [nested(vec![put("k", "v")]), compact(0)] {
-        let request = run_as_admin(world, command);
-        let older = format!("{member} may be older");
-        assert_eq!(world.refusal(request), &Refusal::OlderMembers { older });
-    }
-    assert!(world.node(1).driver.store().etcd().is_none());
-}
-
 fn assert_writes(world: &mut World, id: u64) {
     let request = world.write(id, Write::bare(nested(vec![put("k", "v")])));
     world.settle();
@@ -58,47 +46,9 @@ fn assert_writes(world: &mut World, id: u64) {
 }
 
 #[test]
-fn commands_are_refused_while_a_member_is_older() {
-    let mut world = cluster_with_older_n3(Feature::HISTORY);
-    assert_waits_for(&mut world, "n3");
-    let forwarded = world.write(2, Write::bare(nested(vec![put("k", "v")])));
-    world.settle();
-    let refusal = world.refusal(forwarded);
-    assert!(matches!(refusal, Refusal::OlderMembers { .. }), "{refusal}");
-    world.handle(1, present_peer_up(3));
-    assert_writes(&mut world, 2);
-}
-
-/// n2 leads, and has not met n3 since its start.
-fn lead_without_having_met_n3(before: impl Fn(&mut World)) -> World {
-    let mut world = World::without_links(3, |_| {});
-    world.silence(2, 3);
-    for other in [2, 3] {
-        world.handle(1, present_peer_up(other));
-        world.handle(other, present_peer_up(1));
-    }
+fn commands_do_not_wait_for_a_member_that_is_away() {
+    let mut world = without_n3();
     world.elect(1);
-    world.handle(1, peer_up_with(3, Feature::HISTORY));
-    set(&mut world, "history", "has begun");
-    world.handle(1, present_peer_up(3));
-    before(&mut world);
-    let (admin, to) = (Principal::new(Role::Admin, "root"), Some("n2".into()));
-    world.ask_as(1, admin, Request::TransferLeader { to });
-    world.run(2);
-    assert!(world.is_leader(2));
-    world
-}
-
-#[test]
-fn first_command_is_refused_while_a_member_was_never_seen() {
-    let mut world = lead_without_having_met_n3(|_| {});
-    assert_waits_for(&mut world, "n3");
-}
-
-#[test]
-fn later_commands_do_not_wait_for_a_member_that_is_away() {
-    let mut world = lead_without_having_met_n3(|world| assert_writes(world, 1));
-    world.isolate(3);
     assert_writes(&mut world, 2);
 }
 

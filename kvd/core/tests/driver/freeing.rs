@@ -11,7 +11,6 @@ use raft_core::NodeId;
 
 use crate::full_disk::{fill, free};
 use crate::history::{cluster, set};
-use crate::make::peer_up;
 use crate::world::{ET, World, Write, is_append, put};
 
 fn delete(prefix: &'static str) -> Op {
@@ -264,10 +263,8 @@ fn follower_that_is_behind_uses_its_reserve_if_the_other_one_is_gone() {
 }
 
 #[test]
-fn reserve_is_not_asked_of_an_older_node_and_not_by_a_follower() {
+fn reserve_is_not_used_at_the_word_of_a_follower() {
     let (mut world, _) = two_full_followers();
-    world.handle(1, peer_up(2, 1));
-    world.run(5 * ET);
     let (from, message) = (NodeId(3), PeerMessage::UseReserve);
     world.handle(2, Input::Peer { from, message });
     assert_eq!(in_reserve(&mut world), [0; 0]);

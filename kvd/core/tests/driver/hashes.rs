@@ -15,7 +15,7 @@ use raft_core::{
 
 use crate::heavy::{delete, give_helper, help};
 use crate::make::restarted_with_mark;
-use crate::world::{ET, Packet, World, Write, peer_up, put};
+use crate::world::{ET, Packet, World, Write, put};
 
 /// Entries between two checkpoints in these tests.
 const EVERY: u64 = 8;
@@ -321,48 +321,6 @@ fn what_a_minority_reports_is_not_proposed() {
     assert_eq!(agreed_in_log(&world, 1), [0; 0], "two of five");
     world.run(6 * ET);
     assert_eq!(agreed_in_log(&world, 1), [EVERY], "they report again");
-}
-
-/// An older release would have to stop at an unknown kind of entry.
-#[test]
-fn nothing_is_proposed_while_a_member_may_not_know_it() {
-    let mut world = filled(3);
-    let old = Input::PeerUp {
-        peer: NodeId(3),
-        boot_counter: 1,
-        protocol: 1,
-    };
-    world.handle(1, old);
-    write_to(&mut world, 1, EVERY);
-    world.run(6 * ET);
-    assert_eq!(agreed_in_log(&world, 1), [0; 0]);
-    world.handle(1, peer_up(3, 1));
-    world.turn(1);
-    world.settle();
-    assert_eq!(agreed_in_log(&world, 1), [EVERY]);
-}
-
-/// An older leader would take a report for a corrupt message.
-#[test]
-fn nothing_is_reported_to_a_leader_that_may_not_know_it() {
-    let mut world = filled(3);
-    let old = Input::PeerUp {
-        peer: NodeId(1),
-        boot_counter: 1,
-        protocol: 1,
-    };
-    world.handle(2, old);
-    for _ in 0..20 {
-        let write = world.write(1, Write::bare(put("k", "v")));
-        world.deliver(|_| true);
-        world.turn(1);
-        assert!(
-            !world.wire.iter().any(|it| is_report(it) && it.from == 2),
-            "{write}"
-        );
-        world.settle();
-    }
-    assert!(world.node(2).driver.store().applied_index() > EVERY);
 }
 
 #[test]

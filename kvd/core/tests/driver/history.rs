@@ -30,6 +30,16 @@ pub fn cluster_with_older_n3(latest: Feature) -> World {
     world
 }
 
+/// A cluster without a leader, whose n3 has been absent since the start of the others.
+pub fn without_n3() -> World {
+    let mut world = World::without_links(3, |_| {});
+    for (id, other) in [(1, 2), (2, 1)] {
+        world.silence(id, 3);
+        world.handle(id, present_peer_up(other));
+    }
+    world
+}
+
 pub fn cluster_of(mut world: World) -> World {
     for id in world.ids() {
         for other in world.ids().into_iter().filter(|other| *other != id) {
@@ -67,27 +77,11 @@ fn changed(world: &World, request: u64) -> Vec<Bytes> {
 }
 
 #[test]
-fn nothing_of_this_is_used_while_a_member_may_not_know_it() {
-    let mut world = World::led_by_n1(3);
+fn history_begins_although_a_member_was_never_met() {
+    let mut world = without_n3();
+    world.elect(1);
     set(&mut world, "k", "v");
-    let range = KeyRange::Key("k".into());
-    let watch = watch(&mut world, 2, range, 1);
-    let Refusal::OlderMembers { older } = world.refusal(watch) else {
-        panic!("{:?}", world.answer(watch));
-    };
-    assert_eq!(older, "n1, n3 may be older");
-    assert!(!world.node(1).driver.store().has_history());
-    world.handle(1, present_peer_up(2));
-    world.run(1);
-    assert!(!world.node(1).driver.store().has_history());
-    world.handle(1, present_peer_up(3));
-    world.run(1);
-    assert!(
-        world
-            .ids()
-            .iter()
-            .all(|id| world.node(*id).driver.store().has_history())
-    );
+    assert!(world.node(2).driver.store().has_history());
 }
 
 #[test]

@@ -5,7 +5,7 @@ use kvd_api::limits::SessionLimits;
 use kvd_api::protocol::Refusal;
 use kvd_core::driver::TICK_MS;
 
-use crate::make::{peer_up, present_peer_up};
+use crate::make::present_peer_up;
 use crate::world::{World, Write, increment};
 
 /// Three quarters of the table.
@@ -88,18 +88,4 @@ fn each_principal_has_its_own_keys() {
         world.written(request);
     }
     assert_eq!(world.value(1, "n").unwrap(), "2");
-}
-
-#[test]
-fn an_older_member_stops_new_keys_but_no_repetition() {
-    let mut world = upgraded(World::led_by_n1(3));
-    let first = run(&mut world, 1, keyed(1));
-    world.handle(1, peer_up(3, 1));
-    let again = run(&mut world, 1, keyed(1));
-    assert_eq!(world.written(again), world.written(first));
-    for id in [1, 2] {
-        let new = run(&mut world, id, keyed(2));
-        let older = "n3 ignores the header Idempotency-Key".into();
-        assert_eq!(world.refusal(new), &Refusal::OlderMembers { older });
-    }
 }

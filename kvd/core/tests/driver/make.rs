@@ -4,7 +4,6 @@ use kvd_api::feature::Feature;
 use kvd_api::limits::{CommandLimits, StoreLimits};
 use kvd_api::protocol::MemberAddress;
 use kvd_core::driver::{Driver, DriverOptions, HASH_EVERY, Input, TURN_APPLY_BYTES};
-use kvd_core::peers::wire::peer::LINEAGE_PROTOCOL;
 use kvd_core::storage::log_cache::LogCache;
 use kvd_core::storage::snapshots::Divergence;
 use kvd_store::machine::Machines;
@@ -20,7 +19,7 @@ pub fn peer_up(peer: u64, boot_counter: u64) -> Input {
     Input::PeerUp {
         peer: NodeId(peer),
         boot_counter,
-        protocol: LINEAGE_PROTOCOL,
+        protocol: Feature::LINEAGE.peer.into(),
     }
 }
 

@@ -302,7 +302,7 @@ fn exhausted_member_holds_puts_while_it_runs_and_deletes_of_others_pass() {
 }
 
 #[test]
-fn older_members_get_no_report_and_the_own_budget_counts() {
+fn own_budget_counts_while_no_member_has_reported() {
     let mut world = World::led_by_n1(3);
     let note = Note::Memory {
         budget_bytes: SMALL,
@@ -310,8 +310,6 @@ fn older_members_get_no_report_and_the_own_budget_counts() {
     };
     world.handle(1, note.into());
     world.turn(1);
-    let mut sent = world.wire.iter().map(|packet| &packet.message);
-    assert!(!sent.any(|message| matches!(message, PeerMessage::Memory(_))));
     let written = (0..40).map(|key| put_all(&mut world, 1, key..key + 1));
     assert_eq!(written.sum::<usize>(), VALUES);
 }

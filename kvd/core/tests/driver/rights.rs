@@ -2,7 +2,6 @@
 
 use kvd_api::auth::{Credential, Principal, Role};
 use kvd_api::command::{Command, KeyRange, RangeQuery};
-use kvd_api::feature::Feature;
 use kvd_api::history::{Position, WatchQuery};
 use kvd_api::lease::LeaseChange;
 use kvd_api::protocol::{Consistency, Refusal, Request};
@@ -11,8 +10,7 @@ use kvd_api::span::Span;
 use kvd_core::driver::Note;
 
 use crate::freeing::run_as_admin;
-use crate::history::{cluster, cluster_with_older_n3, set};
-use crate::make::present_peer_up;
+use crate::history::{cluster, set};
 use crate::world::{World, Write, put};
 
 const NOON_MS: u64 = 1_797_000_000_000;
@@ -164,26 +162,17 @@ fn node_that_replays_its_log_serves_no_local_read_under_earlier_rights() {
     assert_eq!(world.found(late).0, ["new"]);
 }
 
-/// An older member would keep the session under another name, and stop at the time of day.
 #[test]
-fn older_member_gets_neither_credentials_nor_the_time() {
-    let last_author = |is_one_older: bool| {
-        let mut world = cluster_with_older_n3(Feature::HISTORY);
-        if !is_one_older {
-            world.handle(1, present_peer_up(3));
-        }
-        world.handle(1, Note::TimeOfDay(NOON_MS).into());
-        world.ask_as(1, app(), write());
-        world.turn(1);
-        let sent = format!("{:?}", world.wire);
-        assert!(sent.contains("by app"), "{sent}");
-        assert_eq!(sent.contains("app\\x1fc"), !is_one_older, "{sent}");
-        world.settle();
-        let store = world.node(1).driver.store();
-        store
-            .authorship(store.revision())
-            .map(|it| (it.author.name, it.unix_ms))
-    };
-    assert_eq!(last_author(true), None);
-    assert_eq!(last_author(false), Some(("app".to_owned(), NOON_MS)));
+fn entry_has_the_credential_and_the_history_has_only_the_name() {
+    let mut world = cluster();
+    world.handle(1, Note::TimeOfDay(NOON_MS).into());
+    world.ask_as(1, app(), write());
+    world.turn(1);
+    let sent = format!("{:?}", world.wire);
+    assert!(sent.contains("app\\x1fc"), "{sent}");
+    world.settle();
+    let store = world.node(1).driver.store();
+    let authorship = store.authorship(store.revision()).unwrap();
+    assert_eq!(authorship.author.name, "app");
+    assert_eq!(authorship.unix_ms, NOON_MS);
 }

@@ -5,7 +5,6 @@ use kvd_api::history::{HistoryChange, Position, WatchQuery};
 use kvd_api::limits::SessionLimits;
 use kvd_api::protocol::{Consistency, Refusal, Request, Response};
 use kvd_api::transaction::{Step, Transaction};
-use kvd_core::peers::wire::peer::HISTORY_PROTOCOL;
 
 use crate::freeing::run_as_admin;
 use crate::full_disk::health;
@@ -71,31 +70,6 @@ fn transaction_whose_reads_do_not_fit_is_undone() {
         world.written(page).succeeded,
         "its own limit may cut a read"
     );
-}
-
-#[test]
-fn strict_transaction_is_refused_while_a_member_would_stop_at_it() {
-    let mut world = cluster();
-    let (peer, boot_counter, protocol) = (raft_core::NodeId(3), 1, HISTORY_PROTOCOL);
-    world.handle(
-        1,
-        kvd_core::driver::Input::PeerUp {
-            peer,
-            boot_counter,
-            protocol,
-        },
-    );
-    let before = world.node(1).driver.last_index();
-    for node in [1, 2] {
-        let taken = run(
-            &mut world,
-            node,
-            Write::bare(Command::strict(take_queue(0))),
-        );
-        let older = "n3 may be older".into();
-        assert_eq!(world.refusal(taken), &Refusal::OlderMembers { older });
-    }
-    assert_eq!(world.node(1).driver.last_index(), before);
 }
 
 /// An upgrade may end between two attempts of one write.

@@ -8,17 +8,19 @@ use kvd_api::profile::Profile;
 use kvd_api::protocol::Refusal;
 use kvd_api::rights::{RightsChange, RightsTable};
 use kvd_core::driver::Note;
+use kvd_core::peers::lineage::Outsiders;
+use kvd_core::peers::wire::peer::TOO_OLD;
 use kvd_store::{SnapshotContext, SnapshotWriter};
 
 use crate::freeing::run_as_admin;
-use crate::history::{cluster, cluster_with_older_n3, set};
+use crate::history::{cluster, cluster_with_older_n3, set, without_n3};
 use crate::make::{peer_up_with, present_peer_up};
 use crate::members::{add, ids, promote};
 use crate::world::{ET, World, Write};
 
-/// The state has parts of command version 6, and n3 knows no later one.
+/// The state has parts of command version 9, and n3 knows no later one.
 fn beside_released_member() -> World {
-    let mut world = cluster_with_older_n3(Feature::ETCD);
+    let mut world = cluster_with_older_n3(Feature::VERSION_9);
     let request = world.write(2, Write::bare(NestedTxn::default()));
     world.settle();
     assert!(world.written(request).succeeded);
@@ -40,74 +42,67 @@ fn snapshot_version(world: &World) -> u8 {
 
 #[test]
 fn snapshot_has_the_version_of_its_parts_and_not_that_of_the_program() {
-    assert_eq!(snapshot_version(&beside_released_member()), 5);
+    assert_eq!(snapshot_version(&beside_released_member()), 8);
 }
 
 #[test]
-fn guard_begins_when_the_last_member_knows_it() {
-    let mut world = beside_released_member();
-    let guards = |world: &mut World| {
-        world.handle(1, Note::TimeOfDay(1_800_000_000_000).into());
-        set(world, "a", "1");
-        [1, 2, 3].map(|id| {
-            world
-                .node(id)
-                .driver
-                .store()
-                .rights()
-                .table()
-                .guard
-                .is_some()
-        })
-    };
-    assert_eq!(guards(&mut world), [false; 3]);
-    world.handle(1, present_peer_up(3));
-    assert_eq!(guards(&mut world), [true; 3]);
+fn features_of_the_floor_begin_without_an_absent_member_and_later_ones_do_not() {
+    let mut world = without_n3();
+    world.elect(1);
+    world.handle(1, Note::TimeOfDay(1_800_000_000_000).into());
+    set(&mut world, "a", "1");
+    let store = world.node(2).driver.store();
+    assert!(store.rights().table().guard.is_some());
+    assert!(store.has_begun_version_9() && !store.has_begun_version_10());
 }
 
 #[test]
-fn clocks_are_compared_only_with_members_that_know_the_message() {
-    let mut world = beside_released_member();
-    for (id, minutes) in [(1, 0), (2, 60), (3, 120)] {
+fn no_version_begins_while_a_member_is_refused_as_too_old() {
+    let mut world = without_n3();
+    let mut outsiders = Outsiders::default();
+    outsiders.too_old.insert(3);
+    world.handle(1, Note::Outsiders(outsiders).into());
+    world.elect(1);
+    set(&mut world, "a", "1");
+    assert!(!world.node(2).driver.store().has_begun_version_8());
+    let concerns = world.node(1).driver.report().concerns;
+    assert_eq!(
+        (&concerns[0].member[..], &concerns[0].text[..]),
+        ("n3", TOO_OLD)
+    );
+
+    world.handle(1, Note::Outsiders(Outsiders::default()).into());
+    set(&mut world, "a", "2");
+    assert!(world.node(2).driver.store().has_begun_version_9());
+}
+
+#[test]
+fn members_compare_their_clocks() {
+    let mut world = cluster();
+    for (id, minutes) in [(1, 0), (2, 0), (3, 60)] {
         world.handle(id, Note::TimeOfDay(minutes * 60_000).into());
     }
     world.run(11_000 / kvd_core::driver::TICK_MS);
     let warns = |id| {
-        world
-            .node(id)
-            .driver
-            .report()
-            .notes
-            .iter()
-            .any(|it| it.text.contains("minutes ahead"))
+        let notes = world.node(id).driver.report().notes;
+        notes.iter().any(|note| note.text.contains("minutes ahead"))
     };
-    assert_eq!([1, 2, 3].map(warns), [false, true, false]);
+    assert_eq!([1, 2, 3].map(warns), [false, false, true]);
 }
 
 #[test]
 fn version_begins_once_and_before_the_first_write_after_the_last_upgrade() {
-    let mut world = cluster_with_older_n3(Feature::GUARD);
-    let have_begun =
-        |world: &World| [1, 2, 3].map(|id| world.node(id).driver.store().has_begun_version_8());
-    set(&mut world, "a", "1");
-    assert_eq!(have_begun(&world), [false; 3]);
-
-    world.handle(1, peer_up_with(3, Feature::VERSION_8));
+    let mut world = beside_released_member();
+    let has_begun = |world: &World| world.node(3).driver.store().has_begun_version_10();
+    world.handle(1, present_peer_up(3));
     world.run(100);
-    assert_eq!(have_begun(&world), [false; 3]);
+    assert!(!has_begun(&world));
 
     let last = world.node(1).driver.last_index();
+    set(&mut world, "a", "1");
     set(&mut world, "a", "2");
-    set(&mut world, "a", "3");
-    assert_eq!(have_begun(&world), [true; 3]);
+    assert!(has_begun(&world));
     assert_eq!(world.node(1).driver.last_index().0, last.0 + 3);
-    assert_eq!(snapshot_version(&world), 7);
-
-    world.handle(1, present_peer_up(3));
-    set(&mut world, "a", "4");
-    set(&mut world, "a", "5");
-    assert!(world.node(3).driver.store().has_begun_version_10());
-    assert_eq!(world.node(1).driver.last_index().0, last.0 + 6);
     assert_eq!(snapshot_version(&world), 9);
 }
 
@@ -156,7 +151,7 @@ fn learner_is_promoted_only_if_it_knows_every_feature_in_use() {
     world.change(1, vec![add(4)]);
     world.settle();
     world.start_later(4, 3);
-    world.handle(1, peer_up_with(4, Feature::GUARD));
+    world.handle(1, peer_up_with(4, Feature::VERSION_9));
     world.run(2 * ET);
     assert_eq!(world.voters(1), ids([1, 2, 3]));
     let older = "n4 may be older".into();

@@ -12,6 +12,7 @@ use kvd_api::profile::{Profile, Wording};
 use kvd_api::protocol::MemberAddress;
 use kvd_core::peers::newcomer::{Newcomer, Round, Settings, Step, Wait};
 use kvd_core::peers::wire::inquiry::{self, Plan, Reply};
+use kvd_core::peers::wire::peer::TOO_OLD;
 use kvd_core::peers::wire::postscript::Postscript;
 use kvd_core::peers::wire::sentences::FROM_TOKEN;
 use kvd_core::peers::wire::standing::{self, Standing};
@@ -297,7 +298,8 @@ async fn ask_all(
 ) -> Vec<Result<Heard, String>> {
     let decode = |answer: Result<Answer, ConnectError>| {
         let answer = answer.map_err(|error| error.to_string())?;
-        let decoded = inquiry::decode_reply(&answer.payload.unwrap_or_default());
+        let payload = answer.payload.ok_or_else(|| format!("it {TOO_OLD}"))?;
+        let decoded = inquiry::decode_reply(&payload);
         let (reply, granted) = decoded.map_err(|error| error.to_string())?;
         Ok(Heard {
             reply,
@@ -323,8 +325,20 @@ async fn ask_all(
 }
 
 fn answer(newcomer: &mut Newcomer, event: NetEvent) {
-    let NetEvent::Question(question) = event else {
-        return;
+    let question = match event {
+        NetEvent::Question(question) => question,
+        // It may have data, and need not be listed.
+        NetEvent::TooOld {
+            remote,
+            node: Identity::Node { cluster, id, name },
+        } if cluster != ClusterId::NONE => {
+            if !newcomer.knows_cluster() {
+                tracing::warn!("{name} at {remote} {TOO_OLD}");
+            }
+            let address = remote.to_string();
+            return newcomer.hear_of(&[MemberAddress { name, id, address }]);
+        }
+        _ => return,
     };
     if question.asker().cluster() == ClusterId::NONE {
         return question.answer(inquiry::encode(&newcomer.reply()));

@@ -9,6 +9,7 @@ use crate::exit::Failure;
 use crate::node::clients::NewClient;
 use crate::node::gate::Proof;
 use crate::node::known_problems;
+use crate::node::links::warn_of_too_old;
 use kvd_core::driver::{Input, Note};
 use kvd_core::peers::wire::peer::{self, PeerMessage};
 
@@ -48,6 +49,7 @@ impl EventLoop {
             NetEvent::OtherCluster { remote, node } => {
                 self.links.other_cluster.meet(shared, &node, remote);
             }
+            NetEvent::TooOld { node, .. } => warn_of_too_old(shared, node.name()),
             NetEvent::Refused { remote, reason } => {
                 self.clients.audit.turned_away("quic", remote, &reason);
                 if reason.contains(&raft_net::Refusal::TooManyConnections.to_string()) {

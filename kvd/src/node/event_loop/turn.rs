@@ -25,7 +25,7 @@ impl EventLoop {
         match woken {
             Woken::Report(report) => self.handle_report(report)?,
             Woken::Network(event) => self.handle_network(event)?,
-            Woken::Knock(handshake) => self.links.knocks.handle(&mut self.shared, handshake),
+            Woken::Knock(handshake) => self.links.handle_knock(&mut self.shared, handshake),
             Woken::Event(event) => self.handle_event(event),
             Woken::Socket(client) => self.clients.serve(client, self.inbox.clone()),
             Woken::Control(control) => {

@@ -79,7 +79,7 @@ fn silent_json(member: &MemberAddress, contact: Option<&Contact>) -> Value {
     value["error"] = if let Some(Contact::Silent(why)) = contact {
         json!(why)
     } else {
-        json!("sends no report: it runs an older release, is busy, or has no link to this node")
+        json!("sends no report: it is busy, or has no link to this node")
     };
     value
 }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use kvd_api::names::check_address;
 use raft_core::NodeId;
-use raft_net::{Endpoint, Hello, Lane};
+use raft_net::{Endpoint, Lane};
 use tokio::sync::{Mutex, mpsc};
 
 use crate::config::Config;
@@ -20,7 +20,7 @@ use kvd_core::driver::Note;
 use kvd_core::peers::addresses::{AddressBook, may_replace, means_the_same};
 use kvd_core::peers::wire::addresses::FoundAt;
 use kvd_core::peers::wire::peer;
-use kvd_core::peers::wire::peer::{LINEAGE_PROTOCOL, PeerMessage};
+use kvd_core::peers::wire::peer::PeerMessage;
 use kvd_core::storage::data_dir::ADDRESSES;
 use kvd_core::storage::identity::NodeIdentity;
 use kvd_core::tick::TICK_MS;
@@ -32,27 +32,13 @@ const CHECK_TICKS: u64 = 10_000 / TICK_MS;
 /// Ticks between two checks whether this node still listens on its own address in the table.
 const OWN_CHECK_TICKS: u64 = 1_000 / TICK_MS;
 
-/// A peer with a link.
-#[derive(Clone, Copy, Debug)]
-struct Linked {
-    remote: SocketAddr,
-    /// The protocol version in its handshake.
-    protocol: u16,
-}
-
-impl Linked {
-    /// Whether its release knows messages about addresses.
-    fn knows_addresses(&self) -> bool {
-        self.protocol >= LINEAGE_PROTOCOL
-    }
-}
-
 pub(crate) struct Addresses {
     fs: Arc<Mutex<DataFs>>,
     book: AddressBook,
     /// Addresses in the configuration file that were changed since this node joined.
     configured: BTreeMap<u64, String>,
-    linked: BTreeMap<u64, Linked>,
+    /// The address of each peer with a link.
+    linked: BTreeMap<u64, SocketAddr>,
     /// When the link to each peer was last lost.
     lost: BTreeMap<u64, Instant>,
     moved: mpsc::UnboundedReceiver<FoundAt>,
@@ -103,17 +89,6 @@ impl Addresses {
         lost.map(|(id, _)| *id).collect()
     }
 
-    /// The protocol version of a peer with a link.
-    pub(crate) fn protocol_of(&self, peer: u64) -> Option<u16> {
-        self.linked.get(&peer).map(|linked| linked.protocol)
-    }
-
-    /// The peers with a link that know all messages of this release.
-    pub(crate) fn current_peers(&self) -> BTreeSet<u64> {
-        let current = self.linked.iter().filter(|(_, it)| it.knows_addresses());
-        current.map(|(id, _)| *id).collect()
-    }
-
     /// Writes the address book on a thread that may wait for a disk. The file is not synced: what
     /// is lost is learned again.
     fn save(&self) {
@@ -134,15 +109,11 @@ impl Addresses {
 
     /// Handles a new link: remembers where the peer was reached, and tells it where the other
     /// members are.
-    pub(crate) fn found_peer(&mut self, shared: &Shared, peer: u64, hello: &Hello) {
+    pub(crate) fn found_peer(&mut self, shared: &Shared, peer: u64) {
         let Some(stats) = shared.endpoint.peer_stats(peer) else {
             return; // The link is gone already.
         };
-        let linked = Linked {
-            remote: stats.remote,
-            protocol: hello.version,
-        };
-        self.linked.insert(peer, linked);
+        self.linked.insert(peer, stats.remote);
         let newest = self.book.newest();
         let own = shared.driver.node().id().0;
         let others = newest.filter(|(member, _)| ![peer, own].contains(member));
@@ -293,15 +264,15 @@ impl Addresses {
     /// Finds members that are linked from another address than the table has, and that no longer
     /// answer at the one in the table.
     fn find_moved_members(&self, shared: &Shared) {
-        for (peer, linked) in &self.linked {
+        for (peer, remote) in &self.linked {
             let listed = listed_address(shared, *peer);
-            let Some(listed) = listed.filter(|listed| may_replace(listed, linked.remote)) else {
+            let Some(listed) = listed.filter(|listed| may_replace(listed, *remote)) else {
                 continue;
             };
             let (endpoint, tell) = (shared.endpoint.clone(), self.moved_sender.clone());
             let moved = FoundAt {
                 moved_from: Some(listed.clone()),
-                ..found_at(*peer, &linked.remote.to_string())
+                ..found_at(*peer, &remote.to_string())
             };
             tokio::spawn(async move {
                 let (member, new) = (moved.member, moved.address.clone());
@@ -331,12 +302,12 @@ impl Addresses {
 
     /// Sends a peer those addresses that mean the same machine from where the peer is.
     fn send_addresses(&self, shared: &Shared, to: u64, found: &[FoundAt]) {
-        let Some(linked) = self.linked.get(&to).filter(|it| it.knows_addresses()) else {
+        let Some(remote) = self.linked.get(&to) else {
             return;
         };
         let means_the_same = |found: &&FoundAt| {
             let seen = found.address.parse::<SocketAddr>();
-            seen.is_ok_and(|seen| means_the_same(seen, linked.remote))
+            seen.is_ok_and(|seen| means_the_same(seen, *remote))
         };
         let found: Vec<FoundAt> = found.iter().filter(means_the_same).cloned().collect();
         if found.is_empty() {

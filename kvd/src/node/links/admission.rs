@@ -79,10 +79,6 @@ impl Gate {
                     shared.driver.step(Input::PeerDown { peer: NodeId(peer) });
                 }
                 Action::Void { peer } => shared.driver.step(Note::PeerRefused(NodeId(peer)).into()),
-                Action::Refuse { peer, refusal } => {
-                    tracing::warn!(peer, %refusal, "peer refused");
-                    shared.endpoint.refuse(peer, refusal);
-                }
                 Action::End(refused) => {
                     let by = shared.driver.name_of(NodeId(refused.by));
                     return Err(Failure::of_refused(shared.driver.name(), &refused, &by));

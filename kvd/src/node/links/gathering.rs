@@ -5,7 +5,6 @@
 
 use std::sync::Arc;
 
-use kvd_api::feature::Feature;
 use raft_core::NodeId;
 
 use super::addresses::Addresses;
@@ -44,7 +43,7 @@ impl Gathering {
         if ticks.is_multiple_of(OTHERS_TICKS) {
             self.gather(shared, addresses);
         } else if let Some(leader) = shared.driver.leader() {
-            self.ask_records(shared, addresses, leader.0);
+            self.ask_records(shared, leader.0);
         }
     }
 
@@ -56,18 +55,16 @@ impl Gathering {
         }
         self.recent.keep_only(&shared.driver.members());
         for peer in addresses.linked_peers() {
-            self.ask_records(shared, addresses, peer);
+            self.ask_records(shared, peer);
         }
     }
 
-    fn ask_records(&self, shared: &Shared, addresses: &Addresses, peer: u64) {
-        if addresses.protocol_of(peer) >= Some(Feature::SURVEY.peer.into()) {
-            let ask = RecordsAsk {
-                after: self.recent.last_of(peer),
-                clock_us: now_us(),
-            };
-            shared.send(NodeId(peer), &PeerMessage::RecordsAsk(ask));
-        }
+    fn ask_records(&self, shared: &Shared, peer: u64) {
+        let ask = RecordsAsk {
+            after: self.recent.last_of(peer),
+            clock_us: now_us(),
+        };
+        shared.send(NodeId(peer), &PeerMessage::RecordsAsk(ask));
     }
 
     pub(crate) fn send_records(
@@ -91,17 +88,11 @@ impl Gathering {
         shared.send(NodeId(to), &PeerMessage::Records(answer));
     }
 
-    pub(crate) fn take_records(
-        &self,
-        shared: &Shared,
-        addresses: &Addresses,
-        from: u64,
-        answer: &RecentRecords,
-    ) {
+    pub(crate) fn take_records(&self, shared: &Shared, from: u64, answer: &RecentRecords) {
         let before = self.recent.last_of(from);
         self.recent.take(from, answer, now_us());
         if answer.more && self.recent.last_of(from) > before {
-            self.ask_records(shared, addresses, from);
+            self.ask_records(shared, from);
         }
     }
 }

@@ -102,8 +102,8 @@ impl IdentityFile {
     }
 }
 
-/// A member is accepted by its certificate, unless it runs with another directory already. Whether
-/// it takes part is decided afterwards, by messages on the new link.
+/// A member is accepted by its certificate, unless its release is too old or it runs with another
+/// directory already. Whether it takes part is decided afterwards, by messages on the new link.
 impl raft_net::Admission for IdentityFile {
     fn compares_incarnations(&self) -> bool {
         false
@@ -144,13 +144,7 @@ impl raft_net::Admission for IdentityFile {
     ) -> Pin<Box<dyn Future<Output = Result<(), Refusal>> + Send + 'a>> {
         Box::pin(async move {
             self.admit(hello).await?;
-            if self.knocker.passes(hello, remote).await {
-                Ok(())
-            } else {
-                // No release ends for this refusal. This node may be a copy that refuses an
-                // original, so the other side must find out by asking.
-                Err(Refusal::TooManyConnections)
-            }
+            self.knocker.check(hello, remote).await
         })
     }
 }

@@ -4,19 +4,31 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use raft_net::Hello;
+use raft_net::{Hello, Refusal};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::node::shared::Shared;
 use kvd_core::peers::admission::Knock;
 use kvd_core::peers::lineage::Incarnation;
 
+/// The refusal of a second start of a peer. No release ends for it. This node may be a copy that
+/// refuses an original, so the other side must find out by asking.
+const SECOND_START: Refusal = Refusal::TooManyConnections;
+
 /// A handshake that waits.
 pub(crate) struct Handshake {
-    peer: u64,
+    pub(super) peer: u64,
+    pub(super) protocol: u16,
     start: Incarnation,
     remote: SocketAddr,
-    decided: oneshot::Sender<bool>,
+    decided: oneshot::Sender<Result<(), Refusal>>,
+}
+
+impl Handshake {
+    pub(super) fn refuse(self, refusal: Refusal) {
+        // The send fails if the handshake has timed out.
+        let _ = self.decided.send(Err(refusal));
+    }
 }
 
 /// The side of the handshakes.
@@ -24,11 +36,12 @@ pub(crate) struct Handshake {
 pub(crate) struct Knocker(mpsc::UnboundedSender<Handshake>);
 
 impl Knocker {
-    /// Whether the link may be made. It may not if the loop has ended.
-    pub(crate) async fn passes(&self, hello: &Hello, remote: SocketAddr) -> bool {
+    /// Checks that the link may be made. It may not if the loop has ended.
+    pub(crate) async fn check(&self, hello: &Hello, remote: SocketAddr) -> Result<(), Refusal> {
         let (decided, decision) = oneshot::channel();
         let handshake = Handshake {
             peer: hello.node,
+            protocol: hello.version,
             start: Incarnation {
                 counter: hello.boot_counter,
                 id: hello.boot_id,
@@ -36,7 +49,8 @@ impl Knocker {
             remote,
             decided,
         };
-        self.0.send(handshake).is_ok() && decision.await == Ok(true)
+        self.0.send(handshake).map_err(|_| SECOND_START)?;
+        decision.await.unwrap_or(Err(SECOND_START))
     }
 }
 
@@ -44,7 +58,7 @@ impl Knocker {
 pub(crate) struct Knocks {
     /// The endpoint bounds the number of handshakes.
     arrived: mpsc::UnboundedReceiver<Handshake>,
-    waiting: BTreeMap<Knock, oneshot::Sender<bool>>,
+    waiting: BTreeMap<Knock, oneshot::Sender<Result<(), Refusal>>>,
     /// Where each peer ran when this process last admitted it.
     last_places: BTreeMap<u64, SocketAddr>,
 }
@@ -78,7 +92,7 @@ impl Knocks {
         for (knock, passes) in shared.admission.take_decisions() {
             if let Some(decided) = self.waiting.remove(&knock) {
                 // The send fails if the handshake has timed out.
-                let _ = decided.send(passes);
+                let _ = decided.send(passes.then_some(()).ok_or(SECOND_START));
             }
         }
     }

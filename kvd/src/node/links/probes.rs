@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
-use kvd_api::feature::Feature;
 use raft_core::NodeId;
 use raft_net::PeerStats;
 
@@ -72,14 +71,11 @@ impl Probes {
         }
         let sent_us = u64::try_from(self.began.elapsed().as_micros()).unwrap_or(u64::MAX);
         for peer in addresses.linked_peers() {
-            if shared.driver.peer_knows(NodeId(peer), Feature::SURVEY) {
-                shared.send(NodeId(peer), &PeerMessage::Probe { sent_us });
-            }
+            shared.send(NodeId(peer), &PeerMessage::Probe { sent_us });
         }
     }
 
-    /// The round trip to a peer with a link. It is QUIC's estimate until the first echo comes, and
-    /// for a peer of an older release.
+    /// The round trip to a peer with a link. It is QUIC's estimate until the first echo comes.
     pub(crate) fn round_trip(&self, peer: u64, link: &PeerStats) -> Duration {
         self.best_sample(peer).unwrap_or(link.rtt)
     }

@@ -165,10 +165,8 @@ impl Questions {
 
     fn handle_answer(&mut self, shared: &mut Shared, address: &str, answer: &Answer) {
         let from = answer.node;
+        // A node that is too old gives no standing. Its handshakes are refused and reported.
         let Some(payload) = &answer.payload else {
-            if self.excluded_by.is_some_and(|(by, _)| by == from) {
-                self.obey_exclusion(shared, from);
-            }
             return;
         };
         match standing::decode(payload) {

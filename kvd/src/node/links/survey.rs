@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use kvd_api::feature::Feature;
 use kvd_api::health::{TrustedAuthority, Vitals};
 use kvd_api::protocol::{Refusal, Request, Response};
 use kvd_client::authorities::described;
@@ -55,10 +54,8 @@ pub(crate) struct Sources<'a> {
 
 impl Sources<'_> {
     pub(crate) fn send_report(&self, to: u64) {
-        if self.shared.driver.peer_knows(NodeId(to), Feature::SURVEY) {
-            self.shared
-                .send(NodeId(to), &PeerMessage::Vitals(Box::new(self.vitals())));
-        }
+        let vitals = PeerMessage::Vitals(Box::new(self.vitals()));
+        self.shared.send(NodeId(to), &vitals);
         let report = PeerMessage::Report(Box::new(self.shared.driver.report()));
         self.shared.send(NodeId(to), &report);
     }
@@ -115,7 +112,7 @@ impl Survey {
         self.asked_by.push(answer);
         if is_first {
             sources.gathering.gather(shared, sources.addresses);
-            self.awaited = sources.addresses.current_peers();
+            self.awaited = sources.addresses.linked_peers();
             let admission = &shared.admission;
             self.awaited.retain(|peer| admission.is_open(*peer));
             self.ends_at = shared.driver.ticks() + sources.patience_ticks(&self.awaited);

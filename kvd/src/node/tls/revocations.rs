@@ -123,11 +123,10 @@ impl Revocations {
         }
     }
 
-    /// The warning about clients that only the file `deny` of this node refuses. There is none while
-    /// an older member keeps the table from being used.
+    /// The warning about clients that only the file `deny` of this node refuses.
     pub(crate) fn warning(&self, shared: &Shared) -> Option<String> {
         let credentials = shared.endpoint.credentials();
-        if credentials.deny_list().is_empty() || !shared.driver.can_change_rights() {
+        if credentials.deny_list().is_empty() {
             return None;
         }
         let in_use = self.in_use.borrow();

@@ -14,8 +14,8 @@ pub(super) enum Reply {
     Silent,
     /// The question could not be put, for this reason. The member may well be running.
     NotAsked(String),
-    /// It runs, with a release that cannot tell its standing.
-    OlderRelease,
+    /// It runs, with a release that is too old to be asked.
+    TooOld,
     /// It runs.
     Answered(Standing),
 }
@@ -25,7 +25,7 @@ impl Reply {
         match self {
             Reply::Silent => 0,
             Reply::NotAsked(_) => 1,
-            Reply::OlderRelease => 2,
+            Reply::TooOld => 2,
             Reply::Answered(_) => 3,
         }
     }
@@ -33,17 +33,17 @@ impl Reply {
     pub(super) fn standing(&self) -> Option<&Standing> {
         match self {
             Reply::Answered(standing) => Some(standing),
-            Reply::Silent | Reply::NotAsked(_) | Reply::OlderRelease => None,
+            Reply::Silent | Reply::NotAsked(_) | Reply::TooOld => None,
         }
     }
 
     /// Whether the member may serve, without having said so.
     pub(super) fn is_unknown(&self) -> bool {
-        matches!(self, Reply::NotAsked(_) | Reply::OlderRelease)
+        matches!(self, Reply::NotAsked(_) | Reply::TooOld)
     }
 
     pub(super) fn is_running(&self) -> bool {
-        matches!(self, Reply::OlderRelease | Reply::Answered(_))
+        matches!(self, Reply::TooOld | Reply::Answered(_))
     }
 }
 

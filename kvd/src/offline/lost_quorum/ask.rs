@@ -192,7 +192,7 @@ async fn ask_one(place: Place, key: Credentials) -> (Place, Result<Answer, Conne
 
 fn reply_of(answer: &Answer) -> Reply {
     match answer.payload.as_deref().map(standing::decode) {
-        None => Reply::OlderRelease,
+        None => Reply::TooOld,
         Some(Ok(Some(standing))) => Reply::Answered(standing),
         Some(Ok(None)) => Reply::NotAsked("it runs, but its answer is empty".to_owned()),
         Some(Err(error)) => Reply::NotAsked(format!("it runs, but its answer is unknown: {error}")),

@@ -1,5 +1,6 @@
 //! Prints a plan as text, and as JSON for scripts.
 
+use kvd_core::peers::wire::peer::TOO_OLD;
 use std::fmt::Write as _;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -241,7 +242,7 @@ impl Reply {
         match self {
             Reply::Silent => "no-answer",
             Reply::NotAsked(_) => "not-asked",
-            Reply::OlderRelease | Reply::Answered(_) => "answered",
+            Reply::TooOld | Reply::Answered(_) => "answered",
         }
     }
 
@@ -249,7 +250,7 @@ impl Reply {
         let standing = match self {
             Reply::Silent => return "did not answer".to_owned(),
             Reply::NotAsked(why) => return format!("could not be asked: {why}"),
-            Reply::OlderRelease => return "answers, but its release cannot tell more".to_owned(),
+            Reply::TooOld => return TOO_OLD.to_owned(),
             Reply::Answered(standing) => standing,
         };
         let Some(line) = &standing.line else {

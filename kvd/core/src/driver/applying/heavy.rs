@@ -9,9 +9,6 @@
 //! applied at a time, and later entries wait. See `docs/dev/design/020`.
 
 use bytes::Bytes;
-use kvd_api::command::{Command, KeyRange, Op, command_crc};
-use kvd_api::envelope::CommandEnvelope;
-use kvd_api::transaction::Step;
 use kvd_store::history::ChangedKeys;
 use kvd_store::store::{Applied, Store};
 use raft_core::{Entry, LogIndex};
@@ -137,40 +134,4 @@ impl Replica {
             payload: entry.payload.clone(),
         })));
     }
-
-    /// What a strict transaction would answer at this moment; `None` for other commands.
-    ///
-    /// A heavy one is tried without its deletions of ranges, so its reads may find more keys.
-    pub(crate) fn try_strict(&self, payload: &Bytes) -> Option<Applied> {
-        let envelope = CommandEnvelope::decode(payload).ok()?;
-        let Ok(Command::StrictTransaction(mut transaction)) = Command::decode(envelope.command)
-        else {
-            return None;
-        };
-        if self.store.work_of(payload, TURN_APPLY_KEYS) > TURN_APPLY_KEYS {
-            transaction.then.retain(is_bounded);
-            transaction.otherwise.retain(is_bounded);
-        }
-        let command = Command::StrictTransaction(transaction).encode();
-        let envelope = CommandEnvelope {
-            command_crc: command_crc(&command),
-            command: &command,
-            ..envelope
-        };
-        // A clone shares its contents with the store.
-        let mut trial = self.store.clone();
-        Some(trial.apply(trial.applied_index() + 1, &envelope.encode()))
-    }
-}
-
-/// Whether a step touches no more keys than fit into an answer.
-fn is_bounded(step: &Step) -> bool {
-    let Step::Op(Op::Delete {
-        range,
-        want_previous,
-    }) = step
-    else {
-        return true;
-    };
-    *want_previous || matches!(range, KeyRange::Key(_))
 }

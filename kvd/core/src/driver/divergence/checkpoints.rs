@@ -13,7 +13,6 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use kvd_api::command::{Command, HashAt};
-use kvd_api::feature::Feature;
 use kvd_store::state_hash::STATE_HASH_ALGORITHM;
 use raft_core::{Configuration, Envelope, LogIndex, Message, NodeId, SnapshotAsk};
 
@@ -224,11 +223,7 @@ impl Checkpoints {
             let patience = PATIENCE_TIMEOUTS * replica.options.election_timeout_ticks;
             (to, index) == (leader, own.index) && replica.now < at + patience
         });
-        if own.index <= self.settled
-            || was_reported
-            || !replica.links.contains(&leader)
-            || !replica.versions.peer_knows(leader, Feature::STATE_HASH)
-        {
+        if own.index <= self.settled || was_reported || !replica.links.contains(&leader) {
             return;
         }
         self.reported = Some((leader, own.index, replica.now));
@@ -287,7 +282,7 @@ impl Checkpoints {
                 self.proposed = agreed.index;
                 Ok(true)
             }
-            // Refused beside an older member, during a transfer, or while too much is uncommitted.
+            // Refused during a transfer, or while too much is uncommitted.
             // The reports are kept.
             Err(_) => Ok(false),
         }

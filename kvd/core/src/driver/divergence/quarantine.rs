@@ -13,7 +13,6 @@
 //! nor sends snapshots, and leads only if no other node can.
 
 use kvd_api::command::HashAt;
-use kvd_api::feature::Feature;
 use kvd_api::protocol::Refusal;
 use kvd_api::table::Needs;
 use raft_core::{EntryId, LogIndex, Message, NodeId, Term};
@@ -243,10 +242,7 @@ fn next_ask(
 /// The next member with a link, in the order of their ids and starting over after the last.
 fn next_peer(after: Option<NodeId>, replica: &Replica) -> Option<NodeId> {
     let members = replica.node.configuration().members();
-    let can_answer = |peer: &&NodeId| {
-        replica.links.contains(peer) && replica.versions.peer_knows(**peer, Feature::STATE_HASH)
-    };
-    let mut peers = members.iter().filter(can_answer);
+    let mut peers = members.iter().filter(|peer| replica.links.contains(peer));
     let first = peers.clone().next();
     let next = peers.find(|peer| after.is_some_and(|after| **peer > after));
     next.or(first).copied()

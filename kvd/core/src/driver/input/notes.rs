@@ -51,7 +51,6 @@ impl Driver {
             Note::OtherWatchers(count) => self.watches.others = count,
             Note::Leaving => replica.is_leaving = true,
             Note::Profile(profile) => {
-                replica.versions.least = profile.least_peer_protocol.into();
                 replica.versions.users_need_auth = !profile.holds_users;
                 if profile.only_voter_campaigns && replica.node.configuration().voters.len() == 1 {
                     replica.node.campaign();

@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kvd_api::etcd::EtcdChange;
-use kvd_api::feature::Feature;
 use kvd_api::members::{MemberEdit, MemberRecord, MemberState, MemberUpdate};
 use kvd_api::protocol::{MemberAddress, MemberRequest, Refusal};
 use raft_core::NodeId;
@@ -15,9 +14,7 @@ use super::plan::{check_reachable, refused};
 use super::{Asked, Members, Origin};
 use crate::driver::Driver;
 use crate::driver::replica::Replica;
-use crate::driver::versions::older_members;
 use crate::peers::wire::inquiry::{Application, Inquiry, Membership, Reply, Stage};
-use crate::peers::wire::peer::PEER_VERSION;
 
 const REPLACE: &str = "replace the member of this name";
 
@@ -126,7 +123,7 @@ impl Members {
                 return self.change(MemberRequest::Add(new.clone()), &new, replica);
             };
             evidence.check_holds(entry)?;
-            return self.bind(entry.id, new, &free, replica);
+            return self.bind(entry.id, new, replica);
         };
         if application.replaces != Some(old.id) || replica.reaches(NodeId(old.id)) {
             return Err(busy(&format!("another node is the member {}", old.name)));
@@ -136,7 +133,7 @@ impl Members {
             new.address.clone_from(&old.address);
         }
         if free.contains(&old) {
-            self.bind(old.id, new, &free, replica)
+            self.bind(old.id, new, replica)
         } else if is_held(old.id, replica) {
             self.replace_held(old.id, new, replica)
         } else {
@@ -176,25 +173,11 @@ impl Members {
         Ok(())
     }
 
-    /// Gives the id of one of the `free` members to a newcomer.
-    fn bind(
-        &mut self,
-        id: u64,
-        new: MemberAddress,
-        free: &[MemberAddress],
-        replica: &mut Replica,
-    ) -> Result<(), Refusal> {
+    /// Gives the id of a member that awaits its node to a newcomer.
+    fn bind(&mut self, id: u64, new: MemberAddress, replica: &mut Replica) -> Result<(), Refusal> {
         if !replica.store.has_begun_version_8() {
-            // They have no node that could announce a version, and no older one can take them.
-            for id in free.iter().map(|it| NodeId(it.id)) {
-                replica.versions.note(id, PEER_VERSION.into());
-            }
             replica.begin_version();
-            let older = Vec::from_iter(replica.members_without(Feature::BINDING));
-            return Err(match older.is_empty() {
-                true => busy("the cluster begins a new version"),
-                false => older_members(older, replica),
-            });
+            return Err(busy("the cluster begins a new version"));
         }
         let (name, newcomer) = (new.name.clone(), new.id);
         let mut edits = vec![MemberEdit::Bind { id, name, newcomer }];

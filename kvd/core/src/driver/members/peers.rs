@@ -9,6 +9,7 @@ use super::voters::Hindrance;
 use crate::driver::memory;
 use crate::driver::replica::Replica;
 use crate::driver::time::Tick;
+use crate::peers::wire::peer::TOO_OLD;
 use crate::tick::TICK_MS;
 
 /// Ticks in which a leader finds out what a restarted peer lacks.
@@ -76,9 +77,14 @@ impl Peers {
             let text = warning(replica.hindrance(*id)?, *id == replica.id)?;
             Some(concern(*id, text))
         });
-        let awaited = replica.outsiders.awaited.iter().map(|(id, is_older)| {
+        let too_old = &replica.outsiders.too_old;
+        let awaited = replica
+            .outsiders
+            .awaited
+            .iter()
+            .filter(|id| !too_old.contains(id));
+        let awaited = awaited.map(|id| {
             let how = match replica.address_problems.get(&NodeId(*id)) {
-                _ if *is_older => "upgrade it".to_owned(),
                 Some(why) => format!("{} cannot dial {why}", replica.options.name),
                 None => "start it".to_owned(),
             };
@@ -87,7 +93,10 @@ impl Peers {
             );
             concern(NodeId(*id), text)
         });
-        let others = refused.chain(doubled).chain(hindered);
+        let too_old = too_old
+            .iter()
+            .map(|id| concern(NodeId(*id), TOO_OLD.to_owned()));
+        let others = too_old.chain(refused).chain(doubled).chain(hindered);
         others.chain(awaited).collect()
     }
 }

@@ -4,7 +4,6 @@
 
 use std::collections::BTreeMap;
 
-use kvd_api::feature::Feature;
 use kvd_api::protocol::{MemberRequest, Refusal, Response};
 use raft_core::NodeId;
 
@@ -12,7 +11,6 @@ use super::ASKED_MAX;
 use crate::driver::reads::requester::Requester;
 use crate::driver::replica::Replica;
 use crate::driver::time::Uptime;
-use crate::driver::versions::older_members;
 use crate::peers::wire::peer::PeerMessage;
 use crate::peers::wire::relay::RelayedChange;
 
@@ -47,11 +45,7 @@ impl Relays {
         let request = replica.options.boot_counter << 32 | u64::from(self.count);
         let relayed = RelayedChange {
             request,
-            principal: by
-                .principal
-                .borrowed()
-                .known_to(|it| replica.versions.peer_knows(leader, it))
-                .to_owned(),
+            principal: by.principal.borrowed().to_owned(),
             change,
             timeout_ms,
         };
@@ -71,9 +65,6 @@ impl Relays {
     fn leader(&self, replica: &Replica) -> Result<NodeId, Refusal> {
         let leader = replica.leader.filter(|leader| replica.reaches(*leader));
         let leader = leader.ok_or_else(|| replica.no_leader())?;
-        if !replica.versions.peer_knows(leader, Feature::RELAY) {
-            return Err(older_members([leader], replica));
-        }
         if self.waiting.len() < ASKED_MAX {
             Ok(leader)
         } else {

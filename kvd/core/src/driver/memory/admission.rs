@@ -204,7 +204,7 @@ impl Pending {
             budget,
             exhausted: budgets.exhausted(),
             data_bytes: data_bytes(&replica.store),
-            data_limit: budgets.share(budget).data_bytes(),
+            data_limit: budget.share().data_bytes(),
             history_left: budgets
                 .history_room()
                 .saturating_sub(replica.store.history_bytes()),

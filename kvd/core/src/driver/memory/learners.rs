@@ -28,7 +28,7 @@ impl Budgets<'_> {
     /// The budget of a learner, if it does not allow the present data.
     pub(super) fn too_small_to_vote(&self, id: NodeId) -> Option<Budget> {
         let budget = Budget(self.report_of_small_learner(id)?.budget_bytes);
-        (data_bytes(&self.replica.store) > self.share(budget).data_bytes()).then_some(budget)
+        (data_bytes(&self.replica.store) > budget.share().data_bytes()).then_some(budget)
     }
 
     pub(super) fn why_no_vote(&self, budget: Budget) -> String {
@@ -37,7 +37,7 @@ impl Budgets<'_> {
              allows {}; give it more memory (limits.memory_bytes, or its control group), or \
              remove it",
             mebibytes(data_bytes(&self.replica.store)),
-            mebibytes(self.share(budget).data_bytes())
+            mebibytes(budget.share().data_bytes())
         )
     }
 

@@ -43,7 +43,7 @@ impl Budgets<'_> {
         let mut status = MemoryStatus::default();
         status.budget_bytes = self.own().0;
         status.source = usage.source;
-        status.data_limit_bytes = self.share(self.smallest().0).data_bytes();
+        status.data_limit_bytes = self.smallest().0.share().data_bytes();
         status.key_bytes = sizes.keys;
         status.lease_bytes = sizes.leases;
         status.machine_bytes = sizes.machines;

@@ -101,7 +101,7 @@ impl Budgets<'_> {
 
     /// The warning from four fifths of the limit on.
     fn nearly_full(&self, status: &MemoryStatus, budget: Budget, raise: &str) -> Option<String> {
-        let (data_bytes, limit) = (status.data_bytes(), self.share(budget).data_bytes());
+        let (data_bytes, limit) = (status.data_bytes(), budget.share().data_bytes());
         let is_full = self.is_full(budget);
         if data_bytes <= limit / 5 * 4 && !is_full {
             return None;

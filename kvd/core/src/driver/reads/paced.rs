@@ -34,8 +34,6 @@ const TABLE_GROWTH: usize = 4;
 pub(crate) struct Readers {
     /// Clients with many unread answers.
     pub(crate) slow: BTreeSet<ClientId>,
-    /// Clients up to 0.1.3. They would give a call up if its first attempt were refused for memory.
-    pub(crate) older: BTreeSet<ClientId>,
     /// The memory for further answers in this turn.
     pub(crate) room: usize,
     /// Who got the last room for which both reads and watches waited.
@@ -74,7 +72,6 @@ impl Default for Readers {
     fn default() -> Readers {
         Readers {
             slow: BTreeSet::new(),
-            older: BTreeSet::new(),
             room: usize::MAX,
             watches_went_first: false,
         }

@@ -6,7 +6,6 @@
 
 use std::collections::BTreeSet;
 
-use kvd_api::feature::Feature;
 use raft_core::{LogIndex, NodeId, PeerStatus, Storage as _, quorum_size};
 
 use crate::driver::replica::Replica;
@@ -132,6 +131,5 @@ fn needed_full_voters(replica: &Replica) -> BTreeSet<NodeId> {
         let is_needed = |peer: &&PeerStatus| peer.lacks_room && peer.matched >= last.matched;
         needed.extend(voting.filter(is_needed).map(|peer| peer.id));
     }
-    needed.retain(|peer| replica.versions.peer_knows(*peer, Feature::RESERVE));
     needed
 }

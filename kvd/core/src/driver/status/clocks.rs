@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use kvd_api::feature::Feature;
 use raft_core::NodeId;
 
 use crate::driver::TICK_MS;
@@ -27,9 +26,7 @@ impl Clocks {
             return;
         };
         for peer in replica.links.clone() {
-            if replica.versions.peer_knows(peer, Feature::NOTES) {
-                replica.send(peer, PeerMessage::TimeOfDay(time.0));
-            }
+            replica.send(peer, PeerMessage::TimeOfDay(time.0));
         }
     }
 

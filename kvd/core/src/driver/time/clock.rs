@@ -1,5 +1,5 @@
 //! The leader relates log time to the time of day, so that the history can tell when a key was
-//! changed. Its first statement after the last upgrade also begins [`Feature::GUARD`].
+//! changed. In a state without a guard, its first statement also begins [`Feature::GUARD`].
 
 use kvd_api::command::Command;
 use kvd_api::feature::Feature;
@@ -27,10 +27,7 @@ impl Clock {
     /// Whether the guard would change somebody's rights, and so must not wait for a write.
     pub(crate) fn is_guard_due(&self, replica: &Replica) -> bool {
         let rights = replica.store.rights();
-        self.must_close_http(replica)
-            || rights.table().guard.is_none()
-                && rights.changed_at() > 0
-                && replica.cluster_knows(Feature::GUARD)
+        self.must_close_http(replica) || rights.table().guard.is_none() && rights.changed_at() > 0
     }
 
     /// Whether plain HTTP is open only because the state has no decision. An upgrade leaves it open
@@ -51,9 +48,7 @@ impl Clock {
         let stated = self.proposed_offset_ms.or(replica.store.clock_offset_ms());
         let closes_http = self.must_close_http(replica);
         let lacks_guard = replica.store.rights().table().guard.is_none() || closes_http;
-        let guards = lacks_guard
-            && self.proposed_guard != Some(closes_http)
-            && replica.cluster_knows(Feature::GUARD);
+        let guards = lacks_guard && self.proposed_guard != Some(closes_http);
         if !guards && stated.is_some_and(|stated| stated.abs_diff(offset_ms) <= DRIFT_MS_MAX)
             || replica.lacks_state()
             || !replica.can_renew()
@@ -68,7 +63,7 @@ impl Clock {
             false => Command::Clock { unix_ms },
         };
         // The core refuses during a transfer, or while too much is uncommitted. It refuses the
-        // changes then too. Beside an older member, changes have no time.
+        // changes then too.
         if replica.propose_internal(&command).is_ok() {
             self.proposed_offset_ms = Some(offset_ms);
             self.proposed_guard = guards.then_some(closes_http).or(self.proposed_guard);

@@ -3,21 +3,21 @@
 use kvd_api::auth::{Principal, Role};
 use kvd_api::cause::Limit;
 use kvd_api::command::parts::{Part, Parts};
-use kvd_api::command::{Command, OpResult, command_crc};
+use kvd_api::command::{Command, command_crc};
 use kvd_api::envelope::SessionRef;
 use kvd_api::feature::Feature;
 use kvd_api::limits::{self, CommandLimits, SessionLimits};
 use kvd_api::protocol::{Refusal, Response};
-use kvd_store::store::{Applied, Store};
+use kvd_store::store::Store;
 
 use super::Writes;
-use super::keyed::{are_in_use, check_members};
+use super::keyed::are_in_use;
 use super::ticket::{Ticket, Traits};
 use crate::driver::history;
 use crate::driver::memory::Budgets;
 use crate::driver::memory::admission::Cost;
 use crate::driver::replica::Replica;
-use crate::driver::versions::{met_without, older_members};
+use crate::driver::versions::older_members;
 use crate::peers::wire::peer::ForwardedWrite;
 
 impl Writes {
@@ -99,7 +99,6 @@ impl Writes {
         let Some(put) = Command::peek_put(&write.command).filter(|it| !it.want_previous) else {
             return self.check_command(principal, write, replica);
         };
-        check_members(write, replica)?;
         limits::check_put(&replica.options.limits, put)?;
         check_size(write, replica)?;
         replica.authorize_early(principal, put.access())?;
@@ -129,7 +128,6 @@ impl Writes {
         if let Some(why) = row.cluster_only {
             return Err(Refusal::NotAuthorised { why: why.into() });
         }
-        check_members(write, replica)?;
         if command.needs_history()
             && let Some(refusal) = history::without_history(replica)
         {
@@ -204,25 +202,10 @@ impl Writes {
         let is_unknown = |ticket: &Ticket| !replica.cluster_knows(ticket.traits.feature);
         for ticket in self.waiting.take_if(is_unknown) {
             let feature = ticket.traits.feature;
-            let may_all_be_new = met_without(feature, replica).is_empty();
-            let cut = may_all_be_new.then(|| cut_read(&ticket, replica)).flatten();
-            let refusal =
-                cut.unwrap_or_else(|| older_members(replica.members_without(feature), replica));
+            let refusal = older_members(replica.members_without(feature), replica);
             self.finish(ticket, Response::Refused(refusal), replica);
         }
     }
-}
-
-/// The refusal of a strict transaction whose reads do not fit at this moment. While a member is
-/// only absent, this keeps the client from sending the older form, which would truncate the reads
-/// and run.
-fn cut_read(ticket: &Ticket, replica: &Replica) -> Option<Refusal> {
-    let payload = ticket.payload(replica.log_time());
-    let Applied::Done { result, .. } = replica.try_strict(&payload)? else {
-        return None;
-    };
-    let is_cut = matches!(result.results[..], [OpResult::AnswerTooLarge { .. }]);
-    result.refusal().filter(|_| is_cut)
 }
 
 fn check_size(write: &ForwardedWrite, replica: &Replica) -> Result<(), Refusal> {
@@ -295,9 +278,9 @@ mod tests {
     #[test]
     fn own_commands_of_the_leader_wait_for_all_members_too() {
         let mut replica = Replica::among(2);
-        for (announced, waits) in [(Feature::HISTORY, true), (Feature::AUTHORS, false)] {
+        for (announced, waits) in [(Feature::VERSION_9, true), (Feature::VERSION_10, false)] {
             replica.versions.note(NodeId(2), announced.peer.into());
-            let proposed = replica.propose_internal(&CLOCK);
+            let proposed = replica.propose_internal(&Command::BeginVersion10 { holds_users: true });
             assert_eq!(matches!(proposed, Err(NotProposed::OlderMembers)), waits);
         }
     }

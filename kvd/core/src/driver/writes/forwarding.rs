@@ -23,7 +23,7 @@ impl Writes {
                 self.finish(ticket, Response::Refused(refusal), replica);
                 continue;
             }
-            let message = message(&ticket, leader, replica);
+            let message = message(&ticket, replica);
             replica.send(leader, message);
             self.forwarded.push(leader, ticket);
         }
@@ -121,15 +121,11 @@ fn refusal(ticket: &Ticket, leader: NodeId, replica: &Replica) -> Option<Refusal
     (!is_known).then(|| older_members([leader], replica))
 }
 
-fn message(ticket: &Ticket, leader: NodeId, replica: &Replica) -> PeerMessage {
+fn message(ticket: &Ticket, replica: &Replica) -> PeerMessage {
     let left_ms = ticket.deadline - replica.uptime();
-    let principal = ticket
-        .principal
-        .borrowed()
-        .known_to(|it| replica.versions.peer_knows(leader, it));
     PeerMessage::Forward {
         request: ticket.id,
-        principal: principal.to_owned(),
+        principal: ticket.principal.borrowed().to_owned(),
         write: ForwardedWrite {
             timeout_ms: u32::try_from(left_ms).unwrap_or(u32::MAX),
             ..ticket.write.clone()

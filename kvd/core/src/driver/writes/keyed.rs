@@ -4,17 +4,14 @@
 use kvd_api::auth::Principal;
 use kvd_api::cause::Limit;
 use kvd_api::envelope::SessionRef;
-use kvd_api::feature::Feature;
 use kvd_api::limits::SessionLimits;
 use kvd_api::protocol::{Refusal, Response};
-use kvd_api::wording::agreeing;
 
 use super::ticket::envelope;
 use super::{Writes, response_of};
 use crate::driver::memory::Budgets;
 use crate::driver::replica::Replica;
 use crate::driver::time::LogTime;
-use crate::driver::versions::met_without;
 use crate::peers::wire::peer::ForwardedWrite;
 
 /// The highest 32 bits in the name of the session of a key. They are not UTF-8, so no text that is
@@ -50,24 +47,6 @@ pub(super) fn first_answer(
     let envelope = envelope(principal.borrowed(), write, replica.log_time());
     let earlier = replica.store.earlier_result(&envelope).map(response_of);
     earlier.or_else(|| (write.timeout_ms == 0).then(|| Response::Refused(replica.no_leader())))
-}
-
-/// Refuses a new key while a member is known to ignore the header, and so would run a repetition
-/// again.
-pub(super) fn check_members(write: &ForwardedWrite, replica: &Replica) -> Result<(), Refusal> {
-    if !opens_session(write) {
-        return Ok(());
-    }
-    let older = met_without(Feature::IDEMPOTENCY_KEYS, replica);
-    if older.is_empty() {
-        return Ok(());
-    }
-    let verb = agreeing(older.len(), "ignores", "ignore");
-    let older = format!(
-        "{} {verb} the header Idempotency-Key",
-        replica.names_of(older)
-    );
-    Err(Refusal::OlderMembers { older })
 }
 
 /// Whether this many sessions are too young to be evicted. Only the leader can tell: on a follower,

@@ -3,7 +3,6 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use kvd_api::feature::Feature;
 use kvd_api::protocol::{Refusal, Response};
 use raft_core::{EntryId, LogIndex, Proposal, ProposeError, Term};
 
@@ -29,24 +28,11 @@ impl Writes {
         if !replica.node.quorum_has_room() {
             return self.propose_without_room(replica);
         }
-        if self.waits_for_own_state(replica) {
-            // The entry that began this term is committed in a moment.
-            return;
-        }
         self.refuse_unknown_commands(replica);
         while self.propose_batch(replica.space.left(), replica) {}
         let next = self.waiting.in_order().front();
         let starved = next.is_some_and(|ticket| ticket.bytes() > replica.space.left());
         replica.space.note_starved(starved, replica.now);
-    }
-
-    /// Whether a new leader must apply its log first, to learn if it may write credentials. A
-    /// revocation that it has not applied yet would miss a write without one.
-    fn waits_for_own_state(&mut self, replica: &Replica) -> bool {
-        let has_credential = |ticket: &Ticket| ticket.principal.borrowed().credential().is_some();
-        !replica.has_applied_earlier_terms()
-            && !replica.cluster_knows(Feature::GUARD)
-            && self.waiting.in_order().iter().any(has_credential)
     }
 
     /// While no quorum has room, only writes that free space are proposed. The others are refused,
@@ -146,12 +132,7 @@ fn proposals<'a>(
     replica: &Replica,
 ) -> Vec<Proposal> {
     let log_time = replica.log_time();
-    let latest = [Feature::GUARD, Feature::RIGHTS]
-        .into_iter()
-        .find(|it| replica.cluster_knows(*it));
-    let knows = |feature: Feature| latest.is_some_and(|it| feature.peer <= it.peer);
-    let envelopes =
-        tickets.map(|it| envelope(it.principal.borrowed().known_to(knows), &it.write, log_time));
+    let envelopes = tickets.map(|it| envelope(it.principal.borrowed(), &it.write, log_time));
     let mut buffer = Vec::with_capacity(envelopes.clone().map(|it| it.typical_bytes()).sum());
     let encode = envelopes.map(|envelope| {
         let start = buffer.len();

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use kvd_api::auth::{ETCD_LISTENER, Principal, PrincipalRef, Role};
 use kvd_api::envelope::{CommandEnvelope, SessionRef};
 use kvd_api::feature::Feature;
@@ -74,10 +73,6 @@ impl Ticket {
     /// Whether a repetition is harmless even if an earlier attempt took effect.
     pub(super) fn is_repeatable(&self) -> bool {
         self.write.session != SessionRef::None
-    }
-
-    pub(super) fn payload(&self, log_time: LogTime) -> Bytes {
-        self.envelope(log_time).encode()
     }
 
     pub(super) fn envelope(&self, log_time: LogTime) -> CommandEnvelope<'_> {

@@ -146,7 +146,7 @@ impl Admission {
         }
     }
 
-    /// Sends a call or its answer, unless the peer does not know calls or is refused.
+    /// Sends a call or its answer, unless the peer is refused.
     fn send_call(&mut self, to: u64, body: LineageBody) {
         if self.takes_calls(to) {
             self.send(to, body);
@@ -155,7 +155,7 @@ impl Admission {
 
     fn takes_calls(&self, peer: u64) -> bool {
         let link = self.links.get(&peer);
-        link.is_some_and(|link| link.answers_calls() && !link.is_refused)
+        link.is_some_and(|link| !link.is_refused)
     }
 
     pub(super) fn handle_call(&mut self, from: u64, call: Call) {

@@ -15,9 +15,8 @@ use crate::peers::lineage::{Incarnation, Known};
 use crate::peers::wire::lineage::Statement;
 
 impl Admission {
-    /// Founding members that have not agreed yet, and whether each runs a release that cannot do
-    /// so.
-    pub(super) fn awaited(&self) -> Vec<(u64, bool)> {
+    /// Founding members that have not agreed yet.
+    pub(super) fn awaited(&self) -> Vec<u64> {
         if self.lineage.founded {
             return Vec::new();
         }
@@ -26,12 +25,8 @@ impl Admission {
             let link = self.links.get(member);
             link.is_some_and(|link| link.births == births)
         };
-        let is_older = |member: u64| {
-            let link = self.links.get(&member);
-            (member, link.is_some_and(|link| !link.has_lineage()))
-        };
         let missing = self.founders.iter().filter(|member| !agrees(member));
-        missing.map(|member| is_older(*member)).collect()
+        missing.copied().collect()
     }
 
     /// The creation of all founding members' directories, as far as it is known here.
@@ -97,8 +92,5 @@ impl Admission {
         self.lineage.founded = true;
         self.change();
         self.queue_statements();
-        let older = self.links.iter().filter(|(_, link)| !link.has_lineage());
-        let older: Vec<u64> = older.map(|(peer, _)| *peer).collect();
-        older.into_iter().for_each(|peer| self.check_older(peer));
     }
 }

@@ -2,10 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raft_net::Refusal;
-
-use super::{Action, Admission, Pending};
-use crate::peers::lineage::{Incarnation, Known, Lacks, Line, WRITTEN, objection};
+use super::{Admission, Pending};
+use crate::peers::lineage::{Incarnation, Known, Lacks, Line, WRITTEN};
 use crate::peers::wire::lineage::{LineageBody, Statement};
 
 impl Admission {
@@ -170,10 +168,7 @@ impl Admission {
     /// Checks a member again after something new was learned of it. If the process on its link
     /// lacks that start, nothing more is accepted from it: it has ended or will end.
     fn recheck(&mut self, member: u64) {
-        let has_lineage = self.links.get(&member).map(|link| link.has_lineage());
-        if has_lineage == Some(false) {
-            self.check_older(member);
-        } else if self.missing(member).is_some() {
+        if self.missing(member).is_some() {
             self.close(member);
         }
     }
@@ -188,36 +183,6 @@ impl Admission {
         let (link, met) = (link.number, [starts.birth(), starts.newest()]);
         self.admit(peer, met.into());
         self.after_store(Pending::Open { to: peer, link });
-    }
-
-    /// Checks a peer of an older release, which presents only its present incarnation. A cluster
-    /// that is not founded waits until that peer is upgraded.
-    pub(super) fn check_older(&mut self, peer: u64) {
-        let Some(link) = self.links.get(&peer) else {
-            return;
-        };
-        if !self.lineage.founded {
-            // This node was added to a cluster of an older release. No node there can report that
-            // the cluster is founded.
-            if self.founders.is_empty() {
-                self.found();
-            }
-            return;
-        }
-        let met = self.lineage.known.met.get(&peer);
-        let newest = met.and_then(|met| met.last().copied());
-        if let Some(against) = met.and_then(|met| objection(met, link.present)) {
-            let seen = newest.unwrap_or(against);
-            self.refused.insert(peer, Lacks::incarnation(against));
-            self.close(peer);
-            let seen = (seen.counter, seen.id);
-            let refusal = Refusal::StaleIncarnation { seen };
-            self.actions.push(Action::Refuse { peer, refusal });
-        } else if !link.admitted {
-            let (link, present) = (link.number, link.present);
-            self.admit(peer, [present].into());
-            self.after_store(Pending::Older { peer, link });
-        }
     }
 
     /// Records a peer that has proven its starts: its present incarnation replaces all others.

@@ -10,15 +10,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use super::*;
 use crate::peers::lineage::{Known, Lineage, STARTS_KEPT};
 
-const PRESENT: u16 = CALL_PROTOCOL;
-const OLDER: u16 = LINEAGE_PROTOCOL - 1;
+const PRESENT: u16 = PEER_VERSION_MIN as u16;
 
 /// The content of a machine's identity file, and what stays the same over its starts.
 #[derive(Clone)]
 struct Machine {
     disk: Lineage,
     last: u64,
-    protocol: u16,
 }
 
 struct Running {
@@ -67,11 +65,7 @@ impl Cluster {
 
     fn join(&mut self, node: u64) {
         let disk = Lineage::joined(self.id());
-        let machine = Machine {
-            disk,
-            last: 0,
-            protocol: PRESENT,
-        };
+        let machine = Machine { disk, last: 0 };
         self.machines.insert(node, machine);
     }
 
@@ -134,12 +128,9 @@ impl Cluster {
         for (node, peer) in [(one, other), (other, one)] {
             self.wires.insert((node, peer), VecDeque::new());
             let present = self.running[&peer].present;
-            let protocol = self.machines[&peer].protocol.min(PRESENT);
-            if self.machines[&node].protocol == PRESENT {
-                let running = self.running.get_mut(&node).unwrap();
-                running.admission.note_last(self.machines[&node].last);
-                running.admission.link_up(peer, present, protocol);
-            }
+            let running = self.running.get_mut(&node).unwrap();
+            running.admission.note_last(self.machines[&node].last);
+            running.admission.link_up(peer, present, PRESENT);
         }
         self.settle(one);
         self.settle(other);
@@ -180,7 +171,6 @@ impl Cluster {
             Action::Up { peer, .. } => assert!(running.up.insert(peer)),
             Action::Down { peer } => assert!(running.up.remove(&peer)),
             Action::Void { peer } => assert!(!running.up.contains(&peer)),
-            Action::Refuse { peer, .. } => self.stop(peer),
             Action::End(refused) => {
                 assert_eq!(self.machines[&node].disk.refused, Some(refused));
                 // Its last messages still arrive.
@@ -239,7 +229,7 @@ fn nobody_takes_part_before_all_founding_members_have_met() {
     cluster.start_all(&[1, 2]);
     assert!(cluster.running.values().all(|it| it.up.is_empty()));
     let awaited = cluster.running[&1].admission.outsiders().awaited;
-    assert_eq!(awaited, [(3, false)], "n1 and n2 agree");
+    assert_eq!(awaited, [3], "n1 and n2 agree");
     cluster.start_all(&[3]);
     assert!(cluster.are_linked(&[1, 2, 3]));
     // After that, any majority suffices.
@@ -387,7 +377,7 @@ fn lost_majority_does_not_found_a_second_cluster() {
     cluster.start_all(&[1, 2]);
     assert!(cluster.running.values().all(|it| it.up.is_empty()));
     let awaited = cluster.running[&1].admission.outsiders().awaited;
-    assert!(awaited.contains(&(3, false)));
+    assert!(awaited.contains(&3));
     cluster.start_all(&[3]);
     for node in [1, 2] {
         assert!(
@@ -526,36 +516,20 @@ fn copy_beside_its_original_is_refused_and_the_original_goes_on() {
 }
 
 #[test]
-fn peer_of_an_older_release_is_judged_by_its_counter_and_refused_once_it_was_upgraded() {
+fn peer_below_the_floor_is_refused_and_shown_until_it_is_upgraded_or_removed() {
     let mut cluster = Cluster::founded();
-    let old = |counter, id| Incarnation { counter, id };
+    cluster.stop(2);
+    cluster.stop(3);
     let node = &mut cluster.running.get_mut(&1).unwrap().admission;
-    node.link_up(9, old(5, 50), OLDER);
-    cluster.settle(1);
-    assert!(cluster.running[&1].up.contains(&9));
-    assert_eq!(cluster.machines[&1].disk.known.met[&9], [old(5, 50)].into());
-    let node = &mut cluster.running.get_mut(&1).unwrap().admission;
-    node.link_up(9, old(4, 51), OLDER);
-    let refusal = Refusal::StaleIncarnation { seen: (5, 50) };
-    let refuses = |peer| Action::Refuse { peer, refusal };
-    assert!(node.take_actions().contains(&refuses(9)));
-    // n2 has proven its starts before, and returns with a whole older disk, including the older
-    // program.
-    node.link_up(2, old(99, 1), OLDER);
-    let actions = node.take_actions();
-    let refused = |action: &Action| matches!(action, Action::Refuse { peer: 2, .. });
-    assert!(actions.iter().any(refused), "{actions:?}");
-}
+    assert!(!node.takes_protocol(2, 7) && !node.takes_protocol(3, 2));
+    assert_eq!(node.outsiders().too_old, [2, 3].into());
+    assert!(node.is_founded() && node.take_actions().is_empty());
 
-#[test]
-fn founding_member_of_an_older_release_is_awaited() {
-    let mut cluster = Cluster::joined(2);
-    cluster.start(1);
-    let node = &mut cluster.running.get_mut(&1).unwrap().admission;
-    let present = Incarnation { counter: 1, id: 1 };
-    node.link_up(2, present, OLDER);
-    assert_eq!(node.outsiders().awaited, [(2, true)]);
-    assert!(!node.is_open(2));
+    assert!(node.takes_protocol(2, 8));
+    node.forget(&[3].into());
+    cluster.start_all(&[2]);
+    assert!(cluster.are_linked(&[1, 2]));
+    assert!(cluster.running[&1].admission.outsiders().too_old.is_empty());
 }
 
 /// A full queue loses a message: nothing else is sent until everything was repeated.

@@ -88,17 +88,3 @@ fn birth_stays_among_the_incarnations_that_are_kept() {
     assert_eq!(known.birth(1), Some(start(0, 7)));
     assert!(known.met[&1].contains(&start(20, 20)));
 }
-
-#[test]
-fn older_release_is_judged_by_its_counter() {
-    let known = [start(5, 50)].into();
-    assert_eq!(objection(&known, start(5, 50)), None);
-    assert_eq!(objection(&known, start(6, 60)), None);
-    assert_eq!(objection(&known, start(4, 40)), Some(start(5, 50)));
-    assert_eq!(objection(&known, start(5, 51)), Some(start(5, 50)));
-    // The directory was once started with a newer release: the whole disk is an older copy.
-    assert_eq!(
-        objection(&[start(0, 7)].into(), start(9, 90)),
-        Some(start(0, 7))
-    );
-}

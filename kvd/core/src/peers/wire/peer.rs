@@ -14,7 +14,7 @@ use kvd_api::auth::{Principal, PrincipalRef};
 use kvd_api::bounded::vec_at_most;
 use kvd_api::command::HashAt;
 use kvd_api::envelope::SessionRef;
-use kvd_api::feature::{Feature, TABLE};
+use kvd_api::feature::Feature;
 use kvd_api::health::Vitals;
 use kvd_api::protocol::Response;
 use kvd_api::{DecodeError, codec};
@@ -38,12 +38,12 @@ mod tests;
 /// The highest version of the encoding that this program reads. It announces it in the handshake.
 pub const PEER_VERSION: u8 = Feature::ALL.peer;
 
-/// The protocol of [`Feature::LINEAGE`].
-pub const LINEAGE_PROTOCOL: u16 = Feature::LINEAGE.peer as u16;
-/// The protocol of [`Feature::HISTORY`].
-pub const HISTORY_PROTOCOL: u16 = Feature::HISTORY.peer as u16;
-/// The protocol of [`Feature::CALLS`].
-pub const CALL_PROTOCOL: u16 = Feature::CALLS.peer as u16;
+/// The lowest version that a peer may announce: that of release 0.1.4.
+pub const PEER_VERSION_MIN: u8 = Feature::VERSION_9.peer;
+
+/// What is said of a node below [`PEER_VERSION_MIN`], after its name.
+pub const TOO_OLD: &str = "runs a release older than 0.1.4, and is refused: upgrade it to 0.1.4 first, \
+    or stop all members and upgrade them together";
 
 /// A shorter payload is cheaper to copy than to send as a part of its own.
 const SHARED_PAYLOAD_BYTES_MIN: usize = 16 << 10;
@@ -51,16 +51,6 @@ const SHARED_PAYLOAD_BYTES_MIN: usize = 16 << 10;
 /// Received entries stay in the cache of the log, where a short frame would keep the whole receive
 /// buffer alive. A longer one has its memory to itself.
 const COPIED_RECORDS_BYTES_MAX: usize = raft_net::limits::READ_BYTES;
-
-/// The command version that a node knows at least, by the protocol that it announces.
-pub fn command_version(protocol: u16) -> u8 {
-    // State machines came without a new protocol, so none proves their version.
-    let mut features = TABLE
-        .iter()
-        .filter(|it| it.command != Feature::MACHINES.command);
-    let known = features.rfind(|it| it.is_known_by_peer(protocol));
-    known.unwrap_or(&Feature::MEMBERS).command
-}
 
 /// A message from one node to another.
 #[derive(Debug, Clone, PartialEq, Eq)]

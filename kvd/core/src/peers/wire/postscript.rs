@@ -1,4 +1,4 @@
-//! What a node adds to each of its questions and answers. Nodes of 0.1.3 neither send nor get it.
+//! What a node adds to each of its questions and answers.
 
 use bytes::Bytes;
 use kvd_api::codec;

@@ -1,13 +1,11 @@
 //! What a node does when its memory is short, and what always has room.
 
-use kvd_api::feature::Feature;
 use kvd_api::nested::{Action, NestedTxn};
 use kvd_core::driver::{Input, Usage};
-use raft_core::{NodeId, Term};
+use raft_core::Term;
 
 use super::*;
 use crate::history::{cluster_of, watch};
-use crate::make::peer_up_with;
 use crate::repair::{lost, restart, run_and_read};
 use crate::world::ET;
 
@@ -39,21 +37,6 @@ fn read_that_waits_for_room_in_vain_names_the_memory() {
         world.run(2_000);
         assert_eq!(world.refusal(read), &Limit::AnswerMemory.overloaded(LARGE));
     }
-}
-
-#[test]
-fn read_of_a_released_client_waits_for_room_beyond_its_timeout() {
-    let mut world = cluster();
-    set(&mut world, "large", &"v".repeat(100_000));
-    let (version, program) = (1, "kvd-client 0.1.3".to_owned());
-    world.ask(1, Request::Hello { version, program });
-    world.handle(1, Note::AnswerRoom(0).into());
-    let read = world.read(1, "large", Consistency::Local);
-    world.run(2_000);
-    assert!(world.is_unanswered(read));
-    world.handle(1, Note::AnswerRoom(1).into());
-    world.run(2);
-    assert_eq!(world.found(read).0.len(), 1);
 }
 
 #[test]
@@ -148,29 +131,15 @@ fn one_user_leaves_sessions_to_others() {
     assert!(opens("billing", 200));
 }
 
-fn meet_older_n3(world: &mut World) {
-    let older = Input::PeerUp {
-        peer: NodeId(3),
-        boot_counter: 1,
-        protocol: 5,
-    };
-    world.handle(1, older);
-}
-
 #[test]
-fn larger_share_needs_every_member() {
+fn data_limit_follows_from_the_budget() {
     let mut world = cluster();
-    let limit_mib = |world: &mut World| {
-        world.run(1);
-        world.node(1).driver.memory_status().data_limit_bytes >> 20
-    };
-    meet_older_n3(&mut world);
     tell(&mut world, 1, 512 << 20, false);
-    assert_eq!(limit_mib(&mut world), 140);
-    world.handle(1, peer_up_with(3, Feature::VERSION_8));
-    assert_eq!(limit_mib(&mut world), 280);
-    world.handle(1, present_peer_up(3));
-    assert_eq!(limit_mib(&mut world), 308);
+    world.run(1);
+    assert_eq!(
+        world.node(1).driver.memory_status().data_limit_bytes,
+        308 << 20
+    );
 }
 
 #[test]
@@ -330,18 +299,6 @@ fn attaching_keys_to_a_lease_counts_as_growth() {
     let attach = |key: usize| NestedTxn::of(vec![put_again(key.to_string(), Some(1))]).into();
     assert!((0..keys.unwrap()).any(|key| !is_written(attach(key))));
     assert!(is_written(attach(0)));
-}
-
-#[test]
-fn sessions_are_not_limited_beside_a_member_that_cannot_end_them() {
-    let mut world = cluster();
-    meet_older_n3(&mut world);
-    tell(&mut world, 1, SMALL, false);
-    for name in 1..=129 {
-        let write = world.write(1, Write::named(name, 1, put("k", "v")));
-        world.run(1);
-        world.written(write);
-    }
 }
 
 #[test]

@@ -2,13 +2,11 @@
 
 use std::time::Duration;
 
-use kvd_api::feature::Feature;
 use kvd_api::history::{HistoryLimits, Position, Retention, WatchQuery};
 use kvd_api::memory::BudgetSource;
 use kvd_core::driver::Usage;
 
 use super::*;
-use crate::history::cluster_with_older_n3;
 
 type Step = fn(&mut World);
 
@@ -62,8 +60,6 @@ fn history_takes_a_quarter_of_a_control_group_unless_somebody_asks_for_it() {
     let is_capped = |mut world| overwrite(&mut world) <= SMALL / 4 / 8 * 7;
     assert!(is_capped(pods()));
     assert!(!is_capped(in_small_pods(cluster(), BudgetSource::Setting)));
-    let mixed = cluster_with_older_n3(Feature::VERSION_8);
-    assert!(!is_capped(in_small_pods(mixed, BudgetSource::ControlGroup)));
 
     let askers: [Step; 3] = [
         |world| ask_for(Retention::Revisions(1), world),
@@ -108,20 +104,17 @@ fn loss_of_history_shows_for_as_long_as_the_dropped_revisions_are_wanted() {
 }
 
 #[test]
-fn quiet_watcher_outlasts_cuts_once_all_members_know_them() {
-    let mixed = cluster_with_older_n3(Feature::VERSION_8);
-    for (world, goes_on) in [(cluster(), true), (mixed, false)] {
-        let mut world = in_small_pods(world, BudgetSource::Setting);
-        set(&mut world, "quiet", "1");
-        let from = Position::at(world.node(1).driver.store().revision() + 1);
-        overwrite(&mut world);
-        let store = world.node(2).driver.store();
-        assert!(store.oldest_change() > from.revision);
-        let watch =
-            |key: &'static str| store.changes(&WatchQuery::new(KeyRange::Key(key.into()), from));
-        assert_eq!(watch("quiet").is_ok(), goes_on);
-        assert!(watch("k000").is_err());
-    }
+fn quiet_watcher_outlasts_cuts() {
+    let mut world = in_small_pods(cluster(), BudgetSource::Setting);
+    set(&mut world, "quiet", "1");
+    let from = Position::at(world.node(1).driver.store().revision() + 1);
+    overwrite(&mut world);
+    let store = world.node(2).driver.store();
+    assert!(store.oldest_change() > from.revision);
+    let watch =
+        |key: &'static str| store.changes(&WatchQuery::new(KeyRange::Key(key.into()), from));
+    assert!(watch("quiet").is_ok());
+    assert!(watch("k000").is_err());
 }
 
 #[test]

@@ -112,7 +112,7 @@ impl View {
         if records.is_empty() {
             let why = match name == self.node {
                 true => "its recorder is turned off",
-                false => "it is out of reach, runs an older release, or its recorder is turned off",
+                false => "it is out of reach, or its recorder is turned off",
             };
             return NodeRecords::missing(name, why);
         }

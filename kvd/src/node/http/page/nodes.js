@@ -26,7 +26,7 @@ function tag(classes, x, y, text) {
   return [ground, label(`middle ${classes}`, x, y, text)];
 }
 
-// Draws nothing if neither end tells its links: it is silent, or runs an older release.
+// Draws nothing if neither end tells its links: it is silent.
 function drawLink(view, one, other) {
   const ends = [one.node, other.node];
   const told = ends.flatMap(({ round_trips_us }, at) =>

@@ -62,7 +62,7 @@ fn one_member_with_a_leader_or_of_another_line_stops_a_recovery() {
 
 #[test]
 fn member_that_could_not_be_asked_is_not_silent() {
-    for reply in [Reply::NotAsked("no key".to_owned()), Reply::OlderRelease] {
+    for reply in [Reply::NotAsked("no key".to_owned()), Reply::TooOld] {
         let mut answers = answers([reply]);
         answers.note(2, "n2", Reply::Silent);
         assert_eq!(answers.obstacle(&plan()), Some(Obstacle::Unknown));

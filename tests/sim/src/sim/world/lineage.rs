@@ -12,7 +12,7 @@ use kvd_core::driver::{Input, Note, TICK_MS};
 use kvd_core::peers::admission::Action;
 use kvd_core::peers::lineage::{Incarnation, Lacks, Refused};
 use kvd_core::peers::wire::lineage::{LineageBody, LineageMessage, Statement};
-use kvd_core::peers::wire::peer::{self, LINEAGE_PROTOCOL, PEER_VERSION, PeerMessage};
+use kvd_core::peers::wire::peer::{self, PEER_VERSION, PeerMessage};
 use raft_core::{LogIndex, NodeId};
 use rand::RngExt;
 
@@ -123,20 +123,13 @@ impl World {
     }
 
     fn note_link(&mut self, place: Place, peer: Place, present: Option<Incarnation>) {
-        // Without watchers and operators the cluster keeps no past revisions, so its log has no
-        // entry about them, and the runs of older seeds stay as they were.
-        let protocol =
-            match self.has_actors() || self.guest.is_some() || !self.identity_is_instant() {
-                true => u16::from(PEER_VERSION),
-                false => LINEAGE_PROTOCOL,
-            };
         let (peer, last) = (self.machine(peer).id().0, self.last_index(place));
         let Some(PeerAdmission { admission, .. }) = self.peers_mut(place) else {
             return;
         };
         admission.note_last(last.0);
         match present {
-            Some(present) => admission.link_up(peer, present, protocol),
+            Some(present) => admission.link_up(peer, present, PEER_VERSION.into()),
             None => admission.link_down(peer),
         }
     }
@@ -184,7 +177,6 @@ impl World {
             match action {
                 Action::Send { to, message } => self.send_lineage(place, NodeId(to), message),
                 Action::End(refused) => return self.refuse(place, &refused),
-                Action::Refuse { .. } => unreachable!("all nodes prove their starts"),
                 Action::Up { .. } | Action::Down { .. } | Action::Void { .. } => {
                     has_news = true;
                     self.note_address(place, &action);
@@ -439,10 +431,9 @@ impl World {
                         waiting.push_back(to);
                     }
                     Action::End(refused) => return self.refuse(place, &refused),
-                    Action::Up { .. }
-                    | Action::Down { .. }
-                    | Action::Void { .. }
-                    | Action::Refuse { .. } => outcome.push((place, action)),
+                    Action::Up { .. } | Action::Down { .. } | Action::Void { .. } => {
+                        outcome.push((place, action))
+                    }
                 }
             }
         }
@@ -488,6 +479,6 @@ fn event_of(action: &Action) -> Option<Input> {
             protocol,
         }),
         Action::Down { peer } => Some(Input::PeerDown { peer: NodeId(peer) }),
-        Action::Send { .. } | Action::Void { .. } | Action::Refuse { .. } | Action::End(_) => None,
+        Action::Send { .. } | Action::Void { .. } | Action::End(_) => None,
     }
 }

@@ -216,7 +216,7 @@ impl Node {
                 Action::Down { peer } => self.driver.step(Input::PeerDown { peer: NodeId(peer) }),
                 Action::Void { peer } => self.driver.step(Note::PeerRefused(NodeId(peer)).into()),
                 // The world reads a refusal from the identity file.
-                Action::End(_) | Action::Refuse { .. } => {}
+                Action::End(_) => {}
             }
         }
     }

@@ -484,16 +484,6 @@ fn a_message_has_the_version_that_brought_its_kind() {
     }
 }
 
-#[test]
-fn what_a_node_knows_follows_from_its_protocol_version() {
-    assert_eq!(command_version(1), 2);
-    assert_eq!(command_version(LINEAGE_PROTOCOL), 3);
-    assert_eq!(command_version(HISTORY_PROTOCOL), 5);
-    assert_eq!(command_version(5), 6);
-    assert_eq!(command_version(6), 7);
-    assert_eq!(command_version(u16::MAX), Feature::ALL.command);
-}
-
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(2000))]
 
