@@ -97,13 +97,13 @@ impl Budget {
     }
 
     /// For the writes that wait for their answers.
-    pub fn waiting_bytes(self) -> u64 {
+    pub(crate) fn waiting_bytes(self) -> u64 {
         self.0 / 8
     }
 
     /// For the waiting writes while the memory is exhausted. The account gives uploads as much, which
     /// leaves room for the writes that other members forward.
-    pub fn intake_bytes(self) -> u64 {
+    pub(crate) fn intake_bytes(self) -> u64 {
         self.waiting_bytes() / 4
     }
 

@@ -28,11 +28,11 @@ use kvd_api::bounded::vec_at_most;
 pub use self::line::Line;
 
 /// Starts of its own that a node keeps.
-pub const STARTS_KEPT: usize = 256;
+pub(crate) const STARTS_KEPT: usize = 256;
 
 /// Incarnations that are kept of one member. There are more than two only while the member cannot
 /// be asked.
-pub const MET_KEPT: usize = 8;
+const MET_KEPT: usize = 8;
 
 /// Members whose incarnations and held indexes are kept. The data comes from peers and must fit into
 /// the identity file.
@@ -113,7 +113,7 @@ impl Starts {
     /// The starts of a directory of a release that kept only the last one. All earlier starts count
     /// as known.
     #[must_use]
-    pub fn converted(birth: u64, last: Incarnation) -> Starts {
+    pub(crate) fn converted(birth: u64, last: Incarnation) -> Starts {
         if last.counter == 0 {
             return Starts::joined(birth);
         }

@@ -2,7 +2,7 @@
 //! crates, and runs them. Their sources come from the history, and the libraries from the build of
 //! this test, so only the programs themselves are compiled.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -99,8 +99,7 @@ fn libraries() -> Vec<String> {
     cargo.args(["build", "--locked", "--workspace", "--test=system"]);
     cargo.args(["--message-format=json", "--target-dir"]);
     let messages = run_build(cargo.arg(target_dir()));
-    let deps = target_dir().join("debug/deps");
-    let mut options = vec![format!("-Ldependency={}", deps.display())];
+    let mut found = BTreeSet::new();
     for line in messages.lines() {
         let message: Value = serde_json::from_str(line).expect("cargo prints JSON");
         let name = message["target"]["name"].as_str().unwrap_or_default();
@@ -109,9 +108,22 @@ fn libraries() -> Vec<String> {
         // The release brings its own `raft_service`, which is an example.
         let is_wanted = is_ours && name != "raft_service" || OTHER_CRATES.contains(&name);
         if is_wanted && file.ends_with(".rlib") {
-            options.push(format!("--extern={name}={file}"));
+            let package = message["package_id"].to_string();
+            found.insert((package, name.to_owned(), file.to_owned()));
         }
     }
+    // Of two versions of a crate, the later one stays.
+    let files: BTreeMap<String, String> = found
+        .into_iter()
+        .map(|(_, name, file)| (name, file))
+        .collect();
+    let deps = target_dir().join("debug/deps");
+    let mut options = vec![format!("-Ldependency={}", deps.display())];
+    options.extend(
+        files
+            .iter()
+            .map(|(name, file)| format!("--extern={name}={file}")),
+    );
     options
 }
 
@@ -164,9 +176,8 @@ fn dependencies_of_the_readmes_exist() {
     with_sources(|sources, _| {
         // Outside the checkout, whose workspace would claim the project.
         let project = tempfile::tempdir().expect("a directory for a test");
-        let folders = sources.matching(|file| file.ends_with("/README.md"));
         let mut checked = 0;
-        for page in folders {
+        for page in sources.matching(|file| file.ends_with("/README.md")) {
             let blocks = sources.blocks(page, "toml");
             for block in blocks.iter().filter(|block| block.contains("git = ")) {
                 let manifest = format!(
