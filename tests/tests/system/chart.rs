@@ -168,7 +168,6 @@ fn check_values(helm: &dyn Fn(&str) -> Ran) {
     let later = [
         "backup",
         "metrics",
-        "service",
         "jobs",
         "resources",
         "affinity",
