@@ -115,8 +115,6 @@ pub enum Phrase {
     UnfitLeader,
     /// A node rejects a valid certificate at one of its connection limits.
     TooManyConnections,
-    /// A node has a link to a member, but that knows no tunnels.
-    NoTunnels,
     /// A node has a link to a member, but no room for a tunnel.
     TooManyTunnels,
     /// `raft-net` cannot parse a CA.
@@ -200,7 +198,6 @@ impl Phrase {
             Phrase::TooManyConnections => {
                 "too many connections (limits.clients or limits.clients_per_identity)"
             }
-            Phrase::NoTunnels => "it runs an older release",
             Phrase::TooManyTunnels => "too many tunnels are open",
             Phrase::MalformedCa => "CA",
             Phrase::MalformedKey => "key",
@@ -222,7 +219,6 @@ impl Phrase {
             | Phrase::QuotaReached
             | Phrase::OtherCluster => text.starts_with(self.text()),
             Phrase::Stopping
-            | Phrase::NoTunnels
             | Phrase::TooManyTunnels
             | Phrase::RecursionLimit
             | Phrase::OutOfMemory

@@ -138,7 +138,7 @@ fn empty_node_waits_for_old_members_and_joins_after_their_upgrade() {
         all.nodes.retain(|node, _| *node == 1);
         all.start(&[2, 3]);
         all.wait_whole();
-        assert_eq!(all.run(1, "kvctl get k").ok(), "v\n");
+        assert_eq!(all.run(1, "kvctl get k").ok(), "v");
     });
 }
 

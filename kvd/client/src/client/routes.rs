@@ -43,7 +43,8 @@ impl Routes {
 
     /// Notes how an attempt through other nodes has ended.
     pub(super) fn note_failure(&self, target: &Target, found: &Reachability) {
-        let runs = matches!(found, Reachability::NoWay { why, .. } if Phrase::NoTunnels.matches(why) || Phrase::TooManyTunnels.matches(why));
+        let runs =
+            matches!(found, Reachability::NoWay { why, .. } if Phrase::TooManyTunnels.matches(why));
         self.0.send_modify(|it| match runs {
             true => _ = it.obstacles.insert(target.address.clone(), found.clone()),
             false => _ = it.obstacles.remove(&target.address),

@@ -13,8 +13,8 @@ use raft_core::{Configuration, EntryId, InitialState, Node, NodeId};
 use crate::disk::Disk;
 use crate::world::{CLUSTER, ET};
 
-/// A link to a peer whose release has no past revisions. The cluster therefore proposes no entry to
-/// start the history, and the tests can count log indexes.
+/// A link that announces no past revisions, which no real peer does. The leader then proposes no entry to
+/// start the history or a version, and the tests can count log indexes.
 pub fn peer_up(peer: u64, boot_counter: u64) -> Input {
     Input::PeerUp {
         peer: NodeId(peer),

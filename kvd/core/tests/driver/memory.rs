@@ -11,7 +11,6 @@ use kvd_api::history::HistoryChange;
 use kvd_api::lease::LeaseChange;
 use kvd_api::protocol::{Consistency, Outcome, Refusal, Request, Response};
 use kvd_core::driver::{Note, TICK_MS};
-use kvd_core::peers::wire::peer::PeerMessage;
 
 use crate::freeing::run_as_admin;
 use crate::full_disk::health;

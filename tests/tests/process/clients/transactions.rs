@@ -126,7 +126,6 @@ fn a_step_with_too_many_words_is_refused_with_the_remedy() {
     }
 }
 
-/// The leader cannot know whether the absent member is older.
 #[test]
 #[ignore = "slow"]
 fn reads_are_not_cut_while_a_member_is_away() {

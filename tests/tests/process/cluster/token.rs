@@ -313,14 +313,9 @@ fn learner_that_is_only_down_gets_no_token_that_would_remove_it() {
 }
 
 #[test]
-fn bundle_becomes_no_token_if_the_cluster_cannot_keep_its_end() {
-    // A cluster without a write does not know the release of a learner that it has never met.
+fn bundle_becomes_a_token_before_the_first_write_of_its_cluster() {
     let cluster = Cluster::builder().nodes(1).build();
     cluster.kvctl_line("member add n2=127.0.0.1:9").ok();
-    let refused = cluster.kvctl_line("member token n2.kvd").expect_code(7);
-    for step in ["member remove n2", "member add n2=127.0.0.1:9 --token"] {
-        assert!(refused.stderr.contains(step), "{refused:?}");
-        let said = cluster.kvctl_line(step).expect_code(0).stderr;
-        assert!(!said.contains("only kvd join"), "{said}");
-    }
+    let token = cluster.kvctl_line("member token n2.kvd").ok();
+    assert!(token.contains("kvdjoin_"), "{token}");
 }

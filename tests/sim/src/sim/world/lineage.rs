@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kvd_api::feature::Feature;
 use kvd_core::driver::{Input, Note, TICK_MS};
 use kvd_core::peers::admission::Action;
 use kvd_core::peers::lineage::{Incarnation, Lacks, Refused};
@@ -123,13 +124,20 @@ impl World {
     }
 
     fn note_link(&mut self, place: Place, peer: Place, present: Option<Incarnation>) {
+        // Without watchers and operators the link announces no past revisions, which no real peer does.
+        // The log then has no entry about them, and scenarios can count its indexes.
+        let protocol = if self.has_actors() || self.guest.is_some() || !self.identity_is_instant() {
+            PEER_VERSION
+        } else {
+            Feature::LINEAGE.peer
+        };
         let (peer, last) = (self.machine(peer).id().0, self.last_index(place));
         let Some(PeerAdmission { admission, .. }) = self.peers_mut(place) else {
             return;
         };
         admission.note_last(last.0);
         match present {
-            Some(present) => admission.link_up(peer, present, PEER_VERSION.into()),
+            Some(present) => admission.link_up(peer, present, protocol.into()),
             None => admission.link_down(peer),
         }
     }
