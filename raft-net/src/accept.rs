@@ -102,10 +102,10 @@ async fn admit(shared: Arc<Shared>, incoming: quinn::Incoming, place: Gauge) {
     {
         Ok(Ok(connection)) => connection,
         Ok(Err(error)) if is_refusal(&error) => {
-            return refused(&shared, remote, CloseReason::from(error).reason);
+            return refused(&shared, remote, None, CloseReason::from(error).reason);
         }
         Ok(Err(error)) => return tracing::debug!(%remote, %error, "handshake abandoned"),
-        Err(_) => return refused(&shared, remote, HandshakeError::TimedOut.to_string()),
+        Err(_) => return refused(&shared, remote, None, HandshakeError::TimedOut.to_string()),
     };
     match negotiated_alpn(&connection).as_deref() {
         Some(PEER_ALPN) => accept_peer(shared, connection, (sequence, begun), place).await,
@@ -136,9 +136,13 @@ fn is_refusal(error: &quinn::ConnectionError) -> bool {
     }
 }
 
-fn refused(shared: &Shared, remote: SocketAddr, reason: String) {
+fn refused(shared: &Shared, remote: SocketAddr, refusal: Option<Refusal>, reason: String) {
     tracing::debug!(%remote, reason, "connection refused");
-    shared.emit_if_room(NetEvent::Refused { remote, reason });
+    shared.emit_if_room(NetEvent::Refused {
+        remote,
+        refusal,
+        reason,
+    });
 }
 
 async fn accept_peer(
@@ -182,7 +186,16 @@ fn fail(shared: &Shared, connection: &quinn::Connection, error: &HandshakeError)
     link::close_failed(connection, error);
     if error.is_ours() {
         let reason = describe(shared, connection, &error.to_string());
-        refused(shared, canonical(connection.remote_address()), reason);
+        let refusal = match error {
+            HandshakeError::Refused(refusal) => Some(*refusal),
+            _ => None,
+        };
+        refused(
+            shared,
+            canonical(connection.remote_address()),
+            refusal,
+            reason,
+        );
     }
 }
 
@@ -218,7 +231,7 @@ async fn accept_client(shared: Arc<Shared>, connection: quinn::Connection, place
         }
         Ok(Err(reason)) => {
             close(&connection, close_code::PROTOCOL, &reason.reason);
-            refused(&shared, remote, reason.reason);
+            refused(&shared, remote, None, reason.reason);
         }
         Err(_) => {
             close(
@@ -226,7 +239,7 @@ async fn accept_client(shared: Arc<Shared>, connection: quinn::Connection, place
                 close_code::HANDSHAKE_TIMEOUT,
                 "no stream was opened in time",
             );
-            refused(&shared, remote, HandshakeError::TimedOut.to_string());
+            refused(&shared, remote, None, HandshakeError::TimedOut.to_string());
         }
     }
 }
@@ -240,6 +253,7 @@ fn refuse_client(shared: &Shared, connection: &quinn::Connection, error: &PeerEr
     refused(
         shared,
         canonical(connection.remote_address()),
+        Some(error.refusal()),
         format!("{error}, certificate {serial}"),
     );
 }

@@ -272,18 +272,22 @@ pub(crate) async fn answers(shared: &Shared, peer: &Peer, address: &str) -> bool
 
 /// The event for a failed attempt. A peer that does not answer causes none.
 fn event_of(shared: &Shared, peer: &Peer, error: &HandshakeError) -> Option<NetEvent> {
-    let refused = |reason: String| {
+    let refused = |refusal, reason: String| {
         let remote = peer.addresses().pop().unwrap_or(shared.local_addr);
-        NetEvent::Refused { remote, reason }
+        NetEvent::Refused {
+            remote,
+            refusal,
+            reason,
+        }
     };
     match error {
         HandshakeError::RefusedBy(refusal) => Some(NetEvent::RefusedBy {
             id: peer.id,
             refusal: *refusal,
         }),
-        HandshakeError::Refused(refusal) => Some(refused(refusal.to_string())),
+        HandshakeError::Refused(refusal) => Some(refused(Some(*refusal), refusal.to_string())),
         HandshakeError::Closed(_) | HandshakeError::Hello(_) | HandshakeError::Frame(_) => {
-            Some(refused(error.to_string()))
+            Some(refused(None, error.to_string()))
         }
         HandshakeError::TimedOut
         | HandshakeError::NoAnswer

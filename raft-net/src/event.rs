@@ -145,6 +145,8 @@ pub enum NetEvent {
     Refused {
         /// The address of the other side.
         remote: SocketAddr,
+        /// What this node has told the other side, if the handshake came so far.
+        refusal: Option<Refusal>,
         /// The reason.
         reason: String,
     },

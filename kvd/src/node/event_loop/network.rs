@@ -50,9 +50,13 @@ impl EventLoop {
                 self.links.other_cluster.meet(shared, &node, remote);
             }
             NetEvent::TooOld { node, .. } => warn_of_too_old(shared, node.name()),
-            NetEvent::Refused { remote, reason } => {
+            NetEvent::Refused {
+                remote,
+                refusal,
+                reason,
+            } => {
                 self.clients.audit.turned_away("quic", remote, &reason);
-                if reason.contains(&raft_net::Refusal::TooManyConnections.to_string()) {
+                if refusal == Some(raft_net::Refusal::TooManyConnections) {
                     self.inbox.account.note_turned_away();
                 }
                 // A refused peer or client tries again and again; clients use another port each
