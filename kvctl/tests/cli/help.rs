@@ -82,7 +82,7 @@ fn likely_guesses_are_refused_with_advice_and_write_nothing() {
         ("token list", "'member'"),
         ("token revoke n4", "'member'"),
         ("debug bundle", "no subcommands"),
-        ("debug bundle b", "no subcommands"),
+        ("debug bundle b", "unexpected argument 'b'"),
         ("debug help", "no subcommands"),
         ("status --watch", "unexpected argument '--watch'"),
         ("status -w", "unexpected argument '-w'"),
