@@ -42,6 +42,9 @@ pub enum PemError {
     /// A block is in another encoding than the start of the file.
     #[error("it mixes encodings, or is UTF-16 without a byte order mark; save all of it as UTF-8")]
     Encoding,
+    /// A whole PEM file was encoded once more.
+    #[error("it has PEM in base64, as a Secret of Kubernetes does; decode that with base64 -d")]
+    Base64,
     /// A key needs a password.
     #[error("the key is encrypted; openssl pkey writes it without a password")]
     Encrypted,

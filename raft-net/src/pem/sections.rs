@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use rustls_pki_types::pem::{PemObject as _, SectionKind};
 
-use super::{Kind, PemError};
+use super::{BEGIN_IN_BASE64, Kind, PemError};
 
 pub(super) const BEGIN: &str = "-----BEGIN ";
 const END: &str = "-----END ";
@@ -75,6 +75,9 @@ pub(crate) fn checked_sections(text: &str) -> Result<Vec<Section<'_>>, PemError>
     let plain = without_comments(text).replace(['–', '—'], "--");
     if ["--BEGIN ", "--END "].map(|mark| plain.matches(mark).count()) != [all.len(); 2] {
         return Err(PemError::Cut);
+    }
+    if plain.contains(BEGIN_IN_BASE64) {
+        return Err(PemError::Base64);
     }
     match all.iter().position(|section| !section.is_known()) {
         Some(at) => Err(PemError::Unknown(at + 1)),

@@ -2,6 +2,7 @@
 
 use std::time::SystemTime;
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use raft_net::pem::{self, PemError};
 use raft_net::pki::CertificateFacts;
 use raft_net::{CertificateDer, Credentials, Foreign};
@@ -240,6 +241,13 @@ fn block_in_another_encoding_is_refused() {
     }
     let unmarked = &ENCODINGS[1](&list)[2..];
     assert_eq!(read(Kind::List, unmarked), Err(PemError::Encoding));
+}
+
+#[test]
+fn block_that_is_encoded_once_more_is_refused() {
+    let list = blocks().remove(5).pem;
+    let file = format!("{list}{}\n", BASE64_STANDARD.encode(&list));
+    assert_eq!(read(Kind::List, file.as_bytes()), Err(PemError::Base64));
 }
 
 #[test]
