@@ -36,32 +36,43 @@ fn read_bundle(dir: &Path, node: &str) -> Bundle {
     bundle
 }
 
-/// Starts n1 on the unpacked data, with new certificates: the archived certificates expire.
+/// Starts n1 on the unpacked data.
 fn start(dir: &Path) -> Cluster {
-    let bundle = read_bundle(dir, "n1");
-    let authority = Authority::create(bundle.cluster, "released", 1).expect("a valid name");
-    let own = authority
-        .issue_node("n1", bundle.node_id, 1, &[])
-        .expect("a valid name");
+    start_all(dir, &["data"])
+}
+
+/// Starts a node on each of these unpacked directories, with new certificates: the archived
+/// certificates expire.
+fn start_all(dir: &Path, data_dirs: &[&str]) -> Cluster {
+    let id = read_bundle(dir, "n1").cluster;
+    let authority = Authority::create(id, "released", 1).expect("a valid name");
     let admin = authority.issue_admin("admin", 1).expect("a valid name");
-    let mut cluster = Cluster::builder().nodes(1).not_started().build();
-    let (tls, secrets) = (cluster.nodes[0].dir.join("tls"), cluster.secrets());
-    for (file, text) in [
-        (tls.join("ca.pem"), authority.ca_pem()),
-        (tls.join("node.pem"), &own.cert_pem),
-        (tls.join("node.key"), &own.key_pem),
-        (secrets.join("ca.pem"), authority.ca_pem()),
-        (secrets.join("admin.pem"), &admin.cert_pem),
-        (secrets.join("admin.key"), &admin.key_pem),
-    ] {
-        durable_file::replace(&file, text.as_bytes(), 0o600).expect("the test owns the file");
+    let mut cluster = Cluster::builder()
+        .nodes(data_dirs.len())
+        .not_started()
+        .build();
+    let write = |dir: &Path, name: &str, text: &str| {
+        durable_file::replace(&dir.join(name), text.as_bytes(), 0o600)
+            .expect("the test owns the file");
+    };
+    write(&cluster.secrets(), "ca.pem", authority.ca_pem());
+    write(&cluster.secrets(), "admin.pem", &admin.cert_pem);
+    write(&cluster.secrets(), "admin.key", &admin.key_pem);
+    for (node, data) in cluster.nodes.iter_mut().zip(data_dirs) {
+        let bundle = read_bundle(dir, &node.name);
+        let own = authority
+            .issue_node(&node.name, bundle.node_id, 1, &[])
+            .expect("a valid name");
+        let tls = node.dir.join("tls");
+        write(&tls, "ca.pem", authority.ca_pem());
+        write(&tls, "node.pem", &own.cert_pem);
+        write(&tls, "node.key", &own.key_pem);
+        node.configure(&[
+            ("cluster", "id", id.to_string().into()),
+            ("cluster", "name", "released".into()),
+            ("node", "data", dir.join(data).display().to_string().into()),
+        ]);
     }
-    let data = dir.join("data").display().to_string();
-    cluster.nodes[0].configure(&[
-        ("cluster", "id", bundle.cluster.to_string().into()),
-        ("cluster", "name", "released".into()),
-        ("node", "data", data.into()),
-    ]);
     cluster.start_all();
     cluster.nodes[0].wait_listening();
     cluster
@@ -177,6 +188,34 @@ fn assert_opens_with_rights(release: &str) {
     assert_history_and_lease(&cluster, 2);
     assert_rights(&cluster);
     assert_whole_and_usable(&mut cluster, dir.path());
+}
+
+#[test]
+fn cluster_of_ed58980_is_upgraded_at_once() {
+    assert_is_upgraded_at_once("ed58980");
+}
+
+#[test]
+fn cluster_of_b645346_is_upgraded_at_once() {
+    assert_is_upgraded_at_once("b645346");
+}
+
+#[test]
+fn cluster_of_349aa18_is_upgraded_at_once() {
+    assert_is_upgraded_at_once("349aa18");
+}
+
+/// The directory of n1 lacks the last write.
+fn assert_is_upgraded_at_once(release: &str) {
+    let dir = unpack(&format!("{release}-cluster"));
+    let cluster = start_all(dir.path(), &["n1", "n2", "n3"]);
+    ask(&cluster, "health --wait 60s --require-all");
+    let stored = read_json(&dir.path().join("keys.json"));
+    let keys = ask(&cluster, "get c --prefix --meta -ojson");
+    let keys = serde_json::from_str(&keys).expect("JSON");
+    assert_eq!(without_leases(keys), stored["items"]);
+    assert_eq!(ask(&cluster, "incr counter").trim_end(), "2");
+    ask(&cluster, "check scrub");
 }
 
 #[test]
