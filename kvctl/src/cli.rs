@@ -736,9 +736,12 @@ fn parse_request_id(text: &str) -> Result<u128, String> {
 
 /// Refuses an empty key before anything is sent: a key has at least one byte.
 fn a_key() -> impl TypedValueParser<Value = OsString> {
-    OsStringValueParser::new().try_map(|key| match key.is_empty() {
-        true => Err("a key has at least one byte"),
-        false => Ok(key),
+    OsStringValueParser::new().try_map(|key| {
+        if key.is_empty() {
+            Err("a key has at least one byte")
+        } else {
+            Ok(key)
+        }
     })
 }
 

@@ -60,9 +60,10 @@ impl Answer {
     /// program would take empty output for a failure.
     fn confirmed(view: impl View + 'static, printer: &Printer) -> Answer {
         let is_for_programs = matches!(printer.format, Format::Json | Format::Jsonl);
-        match printer.quiet && !is_for_programs {
-            true => Answer::printed(),
-            false => Answer::done(view),
+        if printer.quiet && !is_for_programs {
+            Answer::printed()
+        } else {
+            Answer::done(view)
         }
     }
 

@@ -250,9 +250,10 @@ pub(crate) fn write_failure(fault: &Fault, format: Format) {
 
 /// The error if standard output cannot be written.
 pub(crate) fn output_fault(error: &io::Error) -> Fault {
-    let code = match error.kind() == io::ErrorKind::BrokenPipe {
-        true => ExitCode::ReaderGone,
-        false => ExitCode::Internal,
+    let code = if error.kind() == io::ErrorKind::BrokenPipe {
+        ExitCode::ReaderGone
+    } else {
+        ExitCode::Internal
     };
     Fault::new(code, format!("standard output: {error}"))
 }

@@ -144,7 +144,7 @@ async fn upgrade(leader: &str) -> Any {
         work(&queue),
         roll(nodes, dir.path(), &client, leader)
     )?;
-    assert_eq!(done, Vec::from_iter(0..pushed.into_inner()));
+    assert_eq!(done, (0..pushed.into_inner()).collect::<Vec<_>>());
     println!("{leader} led; each of {} jobs ran once", done.len());
     Ok(Node::stop_all(nodes)?)
 }

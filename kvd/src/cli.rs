@@ -74,9 +74,10 @@ pub fn main_with_allocator(allocator: Allocator) -> std::process::ExitCode {
 }
 
 fn fail(failure: &Failure, task: &Task, logging: &Logging) -> std::process::ExitCode {
-    let message = match logging.is_for_person() {
-        true => Report::of(failure, task).render(logging.has_colour()),
-        false => failure.to_string(),
+    let message = if logging.is_for_person() {
+        Report::of(failure, task).render(logging.has_colour())
+    } else {
+        failure.to_string()
     };
     // Always at the end, independent of the log filter.
     logging.say(Level::ERROR, &message);
@@ -161,9 +162,10 @@ fn dry_run(mut start: Start<OsFs>, config: &Config, notes: &str) -> Result<(), F
 
 fn print_help(words: &[String]) -> Result<(), Failure> {
     let help = Program::help(words);
-    match std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none() {
-        true => print(&help.ansi().to_string()),
-        false => print(&help.to_string()),
+    if std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none() {
+        print(&help.ansi().to_string())
+    } else {
+        print(&help.to_string())
     }
 }
 
@@ -207,9 +209,10 @@ fn explain(error: &ConfigError, logging: &Logging) -> Failure {
     let count = counted(invalid.problems.len(), "problem");
     let what = format!("the configuration has {count}");
     let is_elsewhere = |it: &Problem| matches!(it.origin, Origin::Flag(_) | Origin::Environment(_));
-    match invalid.problems.iter().any(is_elsewhere) {
-        true => Failure::new(failure.code, what).with_help(CORRECT_SETTINGS),
-        false => Failure { what, ..failure },
+    if invalid.problems.iter().any(is_elsewhere) {
+        Failure::new(failure.code, what).with_help(CORRECT_SETTINGS)
+    } else {
+        Failure { what, ..failure }
     }
 }
 

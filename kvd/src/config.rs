@@ -440,9 +440,10 @@ impl Config {
         let base = sources.file.as_deref().and_then(Path::parent);
         self_start::add_defaults(&mut settings, sources.file.as_deref());
         machine::fit_defaults(&mut settings, base, as_etcd);
-        let config = match is_toml {
-            true => check::understand(&settings, base, as_etcd, &mut problems),
-            false => None,
+        let config = if is_toml {
+            check::understand(&settings, base, as_etcd, &mut problems)
+        } else {
+            None
         };
         let mut invalid = Invalid {
             file: sources.file.clone(),

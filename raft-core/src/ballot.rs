@@ -130,9 +130,10 @@ impl<S: Storage> Core<S> {
     /// begins at its start.
     pub(crate) fn owes_lease(&self) -> u32 {
         let timeout = self.config.election_timeout_ticks;
-        match self.config.lease_reads {
-            true => timeout.saturating_sub(self.leaderless_ticks),
-            false => 0,
+        if self.config.lease_reads {
+            timeout.saturating_sub(self.leaderless_ticks)
+        } else {
+            0
         }
     }
 

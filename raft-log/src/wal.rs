@@ -118,9 +118,10 @@ impl<F: Fs> Wal<F> {
         for entry in entries {
             let bytes = entry.payload.len() as u64;
             if !self.place().fits(bytes) {
-                let spare = match Place::fresh(self.options.segment_bytes).fits(bytes) {
-                    true => self.shared.pool().ready.pop(),
-                    false => large.next(),
+                let spare = if Place::fresh(self.options.segment_bytes).fits(bytes) {
+                    self.shared.pool().ready.pop()
+                } else {
+                    large.next()
                 };
                 self.begin_fresh_run(spare.expect("as many were reserved as needed"));
             } else if self.pending.is_empty() {

@@ -186,9 +186,10 @@ fn fail(shared: &Shared, connection: &quinn::Connection, error: &HandshakeError)
     link::close_failed(connection, error);
     if error.is_ours() {
         let reason = describe(shared, connection, &error.to_string());
-        let refusal = match error {
-            HandshakeError::Refused(refusal) => Some(*refusal),
-            _ => None,
+        let refusal = if let HandshakeError::Refused(refusal) = error {
+            Some(*refusal)
+        } else {
+            None
         };
         refused(
             shared,

@@ -90,9 +90,10 @@ async fn refuses(remote: SocketAddr) -> bool {
 pub(crate) async fn resolve(address: &str) -> Result<Vec<SocketAddr>, String> {
     let found = tokio::net::lookup_host(address).await;
     let found: Vec<SocketAddr> = found.map_err(|error| error.to_string())?.collect();
-    match found.is_empty() {
-        true => Err("no address".to_owned()),
-        false => Ok(found),
+    if found.is_empty() {
+        Err("no address".to_owned())
+    } else {
+        Ok(found)
     }
 }
 

@@ -38,7 +38,7 @@ pub(crate) fn has_signed(issuer: &X509Certificate<'_>, below: &X509Certificate<'
 
 /// The places of a certificate, of its issuer, and so on. Of two issuers the first counts.
 pub(crate) fn path(all: &[CertificateDer<'_>], first: usize) -> Vec<usize> {
-    let all = Vec::from_iter(all.iter().map(|it| parsed(it)));
+    let all: Vec<_> = all.iter().map(|it| parsed(it)).collect();
     let mut path = vec![first];
     while let Some(below) = all[path[path.len() - 1]].as_ref().filter(|it| !is_root(it)) {
         // CAs may have signed each other.
@@ -57,9 +57,11 @@ pub(crate) fn in_order(all: Vec<CertificateDer<'static>>) -> Vec<CertificateDer<
         return all;
     };
     let mut order = path(&all, leaf);
-    order.extend(Vec::from_iter(
-        (0..all.len()).filter(|at| !order.contains(at)),
-    ));
+    order.extend(
+        (0..all.len())
+            .filter(|at| !order.contains(at))
+            .collect::<Vec<_>>(),
+    );
     order.into_iter().map(|at| all[at].clone()).collect()
 }
 

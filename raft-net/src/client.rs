@@ -281,9 +281,10 @@ fn read_error(error: quinn::ReadError) -> ConnectError {
 
 /// The connection has ended before the server accepted us.
 fn closed_early(error: quinn::ConnectionError) -> ConnectError {
-    match is_unavailable(&error) {
-        true => ConnectError::Lost(error.into()),
-        false => lost_or_rejected(error.into()),
+    if is_unavailable(&error) {
+        ConnectError::Lost(error.into())
+    } else {
+        lost_or_rejected(error.into())
     }
 }
 

@@ -155,9 +155,10 @@ async fn dial(
     let turns = usize::try_from(before).unwrap_or(0) % addresses.len();
     addresses.rotate_left(turns);
     let is_patient = before % PATIENT_DIAL_EVERY == PATIENT_DIAL_EVERY - 1;
-    let answer_timeout = match is_patient {
-        true => shared.options.handshake_timeout,
-        false => DIAL_ANSWER_TIMEOUT,
+    let answer_timeout = if is_patient {
+        shared.options.handshake_timeout
+    } else {
+        DIAL_ANSWER_TIMEOUT
     };
     let name = peer.dns_name();
     let dialled = first_success(
@@ -213,9 +214,10 @@ async fn addresses_of(shared: &Shared, peer: &Peer) -> Result<Vec<SocketAddr>, H
     let mut found = Vec::new();
     let mut fault = None;
     // A name service that does not answer must not hold up the other addresses.
-    let patience = match others.is_empty() {
-        true => Duration::MAX,
-        false => QUICK_LOOKUP,
+    let patience = if others.is_empty() {
+        Duration::MAX
+    } else {
+        QUICK_LOOKUP
     };
     for address in std::iter::once(&configured).chain(&others) {
         match shared.lookups.resolve(address, patience).await {

@@ -103,7 +103,7 @@ impl Shared {
 
     /// The addresses whose hosts may ask with an ordinary certificate.
     pub(crate) fn askers(&self) -> Vec<String> {
-        let peers = Vec::from_iter(self.peers().values().cloned());
+        let peers: Vec<_> = self.peers().values().cloned().collect();
         peers
             .iter()
             .map(|it| it.target().address)
@@ -112,7 +112,7 @@ impl Shared {
     }
 
     pub(crate) fn has_peer_at(&self, address: SocketAddr) -> bool {
-        let peers = Vec::from_iter(self.peers().values().cloned());
+        let peers: Vec<_> = self.peers().values().cloned().collect();
         peers.iter().any(|it| it.addresses().contains(&address))
     }
 
@@ -126,9 +126,10 @@ impl Shared {
     fn client_owner(&self, certificate: &CertificateDer<'_>) -> Result<Identity, PeerError> {
         let identity = self.tls.load().owner(certificate)?;
         let is_node = matches!(identity, Identity::Node { .. });
-        match !is_node && self.revoked.load().contains(identity.name(), certificate) {
-            true => Err(PeerError::Refused(identity, Refusal::Denied)),
-            false => Ok(identity),
+        if !is_node && self.revoked.load().contains(identity.name(), certificate) {
+            Err(PeerError::Refused(identity, Refusal::Denied))
+        } else {
+            Ok(identity)
         }
     }
 

@@ -37,9 +37,10 @@ impl Lookups {
         }
         let mut answers = self.begin(address);
         let has_recent = is_recent(&answers.borrow());
-        let patience = match has_recent {
-            true => patience.min(QUICK_LOOKUP),
-            false => patience,
+        let patience = if has_recent {
+            patience.min(QUICK_LOOKUP)
+        } else {
+            patience
         };
         let waited = tokio::time::timeout(patience, answers.changed()).await;
         match &*answers.borrow() {

@@ -193,6 +193,6 @@ pub(crate) fn encode(label: &str, der: &[u8]) -> String {
         .map(|it| BASE64_STANDARD.encode(it) + "\n");
     format!(
         "-----BEGIN {label}-----\n{}-----END {label}-----\n",
-        String::from_iter(lines)
+        lines.collect::<String>()
     )
 }

@@ -125,13 +125,17 @@ pub(crate) async fn ask_each(
 ) -> Result<BTreeMap<SocketAddr, Result<Answer, ConnectError>>, ConnectError> {
     let found = shared.lookups.resolve(address, SLOW_LOOKUP).await;
     let found = found.map_err(|reason| unusable(address, reason))?;
-    let asking = JoinSet::from_iter(found.into_iter().map(|remote| {
-        let (shared, address, question) = (shared.clone(), address.to_owned(), question.clone());
-        async move {
-            let answer = ask_from_any_port(&shared, &address, remote, question, timeout).await;
-            (remote, answer)
-        }
-    }));
+    let asking = found
+        .into_iter()
+        .map(|remote| {
+            let (shared, address, question) =
+                (shared.clone(), address.to_owned(), question.clone());
+            async move {
+                let answer = ask_from_any_port(&shared, &address, remote, question, timeout).await;
+                (remote, answer)
+            }
+        })
+        .collect::<JoinSet<_>>();
     Ok(asking.join_all().await.into_iter().collect())
 }
 

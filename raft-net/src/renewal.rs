@@ -102,9 +102,10 @@ impl Credentials {
         let (old, new) = (self.roots(), renewed.roots());
         let is_known = new.roots.iter().all(|root| old.roots.contains(root));
         let is_whole = old.roots.iter().all(|root| new.roots.contains(root));
-        match is_known && is_whole {
-            true => Ok(()),
-            false => Err(RenewalError::OtherAuthority),
+        if is_known && is_whole {
+            Ok(())
+        } else {
+            Err(RenewalError::OtherAuthority)
         }
     }
 }

@@ -85,9 +85,10 @@ impl Credentials {
         for block in pem_blocks(present) {
             // Other kinds of blocks stay. A damaged certificate fails with the new bundle.
             let found = parse_authorities(block.as_bytes()).unwrap_or_default();
-            match roots_of(&found)?.roots == root {
-                true => is_present = true,
-                false => others.push_str(&block),
+            if roots_of(&found)?.roots == root {
+                is_present = true
+            } else {
+                others.push_str(&block)
             }
         }
         if is_present == trusted {

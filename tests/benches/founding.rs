@@ -31,13 +31,13 @@ fn found(program: &Path) -> f64 {
     let entries = (1..)
         .zip(&homes)
         .map(|(n, home)| format!("n{n}=http://{}", home.peers));
-    let list = Vec::from_iter(entries).join(",");
+    let list = entries.collect::<Vec<_>>().join(",");
     let began = Instant::now();
-    let nodes = Vec::from_iter((1..).zip(&homes).map(|(n, home)| {
+    let nodes: Vec<_> = (1..).zip(&homes).map(|(n, home)| {
         home.spawn(&format!(
             "KVD_LOG_SEGMENT_BYTES= etcd $PORTS --name n{n} --initial-advertise-peer-urls http://$PEERS --initial-cluster {list}"
         ))
-    }));
+    }).collect();
     for node in &nodes {
         node.wait_for_note(EtcdHome::READY);
     }

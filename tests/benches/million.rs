@@ -390,9 +390,10 @@ fn backups(cluster: &mut Cluster, keys: u64) {
     let restore = cluster.kvd_command(&restore);
     println!("backup   {}", measured(restore, "restore of one node"));
     for file in [file.as_path(), into.as_ref()] {
-        let removed = match file.is_dir() {
-            true => std::fs::remove_dir_all(file),
-            false => std::fs::remove_file(file),
+        let removed = if file.is_dir() {
+            std::fs::remove_dir_all(file)
+        } else {
+            std::fs::remove_file(file)
         };
         removed.expect("the test owns the directory");
     }

@@ -75,7 +75,7 @@ impl RealEtcd {
     }
 
     fn start_members(names: &[&str], tls: Option<&EtcdFiles>) -> Vec<RealEtcd> {
-        let mut members = Vec::from_iter(names.iter().map(|name| RealEtcd::new(name, tls)));
+        let mut members: Vec<_> = names.iter().map(|name| RealEtcd::new(name, tls)).collect();
         let flag = initial_cluster(&members);
         for member in &mut members {
             member.flags.push(flag.clone());
@@ -240,7 +240,10 @@ fn initial_cluster(members: &[RealEtcd]) -> String {
     let members = members
         .iter()
         .map(|it| format!("{}={}", it.name, it.url_of(it.peer_port)));
-    format!("--initial-cluster={}", Vec::from_iter(members).join(","))
+    format!(
+        "--initial-cluster={}",
+        members.collect::<Vec<_>>().join(",")
+    )
 }
 
 fn program(name: &str) -> PathBuf {

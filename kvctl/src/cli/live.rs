@@ -61,8 +61,9 @@ pub(crate) struct LatencyArgs {
 
 fn parse_interval(text: &str) -> Result<Duration, String> {
     let interval = parse_duration(text)?;
-    match interval >= INTERVAL_MIN {
-        true => Ok(interval),
-        false => Err(format!("must be at least {INTERVAL_MIN:?}")),
+    if interval >= INTERVAL_MIN {
+        Ok(interval)
+    } else {
+        Err(format!("must be at least {INTERVAL_MIN:?}"))
     }
 }

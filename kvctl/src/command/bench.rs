@@ -140,9 +140,10 @@ impl Bench<'_> {
             self.printer.print(&report)?;
             return Err(fault.after_result());
         }
-        Ok(match report.has_failures() {
-            true => Answer::no(report),
-            false => Answer::done(report),
+        Ok(if report.has_failures() {
+            Answer::no(report)
+        } else {
+            Answer::done(report)
         })
     }
 

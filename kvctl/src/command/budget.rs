@@ -57,9 +57,10 @@ impl MemberMemory {
     fn remedies(&self) -> String {
         let MemberMemory { node, status, .. } = self;
         // Far below its limit, the data is not the cause.
-        let relief = match status.data_bytes() < status.data_limit_bytes / 2 {
-            true => "try again later, with fewer clients",
-            false => status.remedy(),
+        let relief = if status.data_bytes() < status.data_limit_bytes / 2 {
+            "try again later, with fewer clients"
+        } else {
+            status.remedy()
         };
         format!(
             "{relief}, or give {node} more memory: {}",

@@ -48,9 +48,10 @@ fn check_is_writable(file: &Path) -> io::Result<()> {
     if file.is_dir() {
         return Err(rustix::io::Errno::ISDIR.into());
     }
-    let place = match file.exists() {
-        true => file.to_owned(),
-        false => file.with_file_name("."),
+    let place = if file.exists() {
+        file.to_owned()
+    } else {
+        file.with_file_name(".")
     };
     Ok(access(&place, Access::WRITE_OK)?)
 }
@@ -71,10 +72,11 @@ fn check_is_replaceable(file: &Path) -> io::Result<()> {
     // A backup can have any name, but it has a zero byte in its header.
     let is_document =
         ENDINGS.iter().any(|it| ending.eq_ignore_ascii_case(it)) && !begin.contains(&0);
-    match begin.is_empty() || is_drawing || is_document {
-        true => Ok(()),
-        false => Err(io::Error::other(
+    if begin.is_empty() || is_drawing || is_document {
+        Ok(())
+    } else {
+        Err(io::Error::other(
             "it exists and is not a drawing, so it is never overwritten; choose another name",
-        )),
+        ))
     }
 }

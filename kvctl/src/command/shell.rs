@@ -27,9 +27,10 @@ use crate::subprocess::Inherited;
 
 pub(super) fn run(printer: &Printer) -> Result<Answer, Fault> {
     let options = Inherited::default().with(std::env::args_os());
-    match io::stdin().is_terminal() {
-        true => prompt(&options, printer)?,
-        false => script(&options)?,
+    if io::stdin().is_terminal() {
+        prompt(&options, printer)?
+    } else {
+        script(&options)?
     }
     Ok(Answer::printed())
 }

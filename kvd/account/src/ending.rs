@@ -83,7 +83,7 @@ impl Account {
         size: impl Fn(&Holder) -> Option<usize>,
     ) -> impl Iterator<Item = Arc<Holder>> {
         let all = self.all().into_iter();
-        let mut sized = Vec::from_iter(all.filter_map(|it| Some((size(&it)?, it))));
+        let mut sized: Vec<_> = all.filter_map(|it| Some((size(&it)?, it))).collect();
         sized.sort_by_cached_key(|(size, it)| (it.is_ended(), Reverse((*size, it.id))));
         let mut readers = self.shared_values.lock().clone();
         sized.into_iter().map_while(move |(size, holder)| {

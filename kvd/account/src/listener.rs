@@ -70,7 +70,7 @@ impl Holder {
         let surplus = all.entry(listener).or_default();
         let is_here = |it: &Arc<Holder>| it.listener() == Some(listener) && !it.is_ended();
         let earlier = surplus.iter().filter_map(Weak::upgrade).filter(is_here);
-        let present = Vec::from_iter(earlier.chain([self.clone()]));
+        let present: Vec<_> = earlier.chain([self.clone()]).collect();
         *surplus = present.iter().map(Arc::downgrade).collect();
         let (leaving, served): (Vec<_>, Vec<_>) = present.iter().partition(|it| it.is_dismissed());
         if served.len() > SURPLUS_MAX {

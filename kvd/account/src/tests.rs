@@ -53,7 +53,7 @@ fn slow_readers_end_until_their_shared_value_is_free() {
     let values = [&large, &small].into_iter().cycle();
     let charge =
         |(stream, value): (&Arc<Holder>, &bytes::Bytes)| stream.charge_shared(value.clone());
-    let _unread = Vec::from_iter(streams.iter().zip(values).map(charge));
+    let _unread: Vec<_> = streams.iter().zip(values).map(charge).collect();
     account.tick(LIMIT, SLOW_MS);
     account.end_slow_readers();
     let ended = streams.map(|stream| stream.is_ended());
@@ -149,11 +149,15 @@ fn connections_without_room_displace_only_each_other_at_their_listener() {
     let known = account.connect(Listener::Lobby);
     let _full = own.charge(Kind::Connection, LIMIT);
     known.enter(Listener::Http);
-    let late = Vec::from_iter((0..=SURPLUS_MAX).map(|_| account.connect(Listener::Lobby)));
+    let late: Vec<_> = (0..=SURPLUS_MAX)
+        .map(|_| account.connect(Listener::Lobby))
+        .collect();
     assert!(late[0].is_dismissed() && !early.is_dismissed() && !formerly_surplus.is_dismissed());
     assert_eq!((account.turned_away_count(), account.ended_count()), (1, 0));
     let _call = late[0].charge(Kind::Request, 6 << 10);
-    let _later = Vec::from_iter((0..SURPLUS_MAX).map(|_| account.connect(Listener::Lobby)));
+    let _later: Vec<_> = (0..SURPLUS_MAX)
+        .map(|_| account.connect(Listener::Lobby))
+        .collect();
     assert!(!late[0].is_ended() && late[1].is_ended());
     account.end_largest(usize::MAX);
     assert!(early.is_ended() && !known.is_ended());
@@ -235,11 +239,13 @@ fn late_crowd_shares_one_allowance_and_goes_before_a_larger_earlier_client() {
     let account = account();
     account.set_budget(64 * LIMIT);
     account.tick(64 * LIMIT, 0);
-    let all = Vec::from_iter((0..4_000).map(|_| account.connect(Listener::Etcd)));
+    let all: Vec<_> = (0..4_000)
+        .map(|_| account.connect(Listener::Etcd))
+        .collect();
     let _watchers = all[0].charge(Kind::Watcher, 4 * ALLOWANCE_BYTES);
     account.tick(account.charged(), 0);
     let call = |it: &Arc<Holder>| it.try_charge(Kind::Request, 20 << 10);
-    let _calls = Vec::from_iter(all[1..].iter().map(call));
+    let _calls: Vec<_> = all[1..].iter().map(call).collect();
     assert!(account.held(Kind::Request) < 4 * LIMIT);
     assert!(call(&all[0]).is_some());
     account.dismiss_connections(LIMIT);
@@ -253,7 +259,9 @@ fn late_crowd_shares_one_allowance_and_goes_before_a_larger_earlier_client() {
 #[test]
 fn connection_with_an_unanswered_write_is_closed_only_at_the_critical_mark() {
     let crowd = |account: &Arc<Account>| {
-        Vec::from_iter((0..3 * SURPLUS_MAX).map(|_| account.connect(Listener::Etcd)))
+        (0..3 * SURPLUS_MAX)
+            .map(|_| account.connect(Listener::Etcd))
+            .collect::<Vec<_>>()
     };
     type Ending<'a> = &'a dyn Fn(&Arc<Account>);
     let endings: [Ending<'_>; 4] = [
@@ -300,7 +308,7 @@ fn dismissed_connections_get_time_to_leave_while_there_is_spare_room() {
     account.tick(limit, SLOW_MS);
     let _full = account.own().charge(Kind::Connection, limit / 2);
     let connect = |_| account.connect(Listener::Etcd);
-    let crowd = Vec::from_iter((0..3 * SURPLUS_MAX).map(connect));
+    let crowd: Vec<_> = (0..3 * SURPLUS_MAX).map(connect).collect();
     assert!(crowd[0].is_dismissed() && account.ended_count() == 0);
     account.tick(limit, 2 * SLOW_MS);
     let _next = connect(0);

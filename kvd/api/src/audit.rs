@@ -123,9 +123,10 @@ impl Deed {
             OpResult::Ran { deleted, .. } => deleted.iter().any(|count| *count > 0),
             _ => matches!(step, OpResult::Deleted { count: 1.., .. }),
         };
-        let has_effect = match self.is_deletion {
-            true => result.results.iter().any(has_deleted),
-            false => !result.results.iter().any(OpResult::is_undone),
+        let has_effect = if self.is_deletion {
+            result.results.iter().any(has_deleted)
+        } else {
+            !result.results.iter().any(OpResult::is_undone)
         };
         self.outcome = has_effect.then_some(Outcome::Definite);
     }

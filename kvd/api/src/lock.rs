@@ -86,9 +86,10 @@ pub fn lease_named(hex: &[u8]) -> Option<u64> {
     let hex = std::str::from_utf8(hex).ok()?;
     let digits = hex.strip_prefix('-').unwrap_or(hex);
     let number = u64::from_str_radix(digits, 16).ok()?;
-    let lease = match digits == hex {
-        true => number,
-        false => 0_i64.checked_sub_unsigned(number)?.cast_unsigned(),
+    let lease = if digits == hex {
+        number
+    } else {
+        0_i64.checked_sub_unsigned(number)?.cast_unsigned()
     };
     (lease != 0 && format!("{number:x}") == digits).then_some(lease)
 }

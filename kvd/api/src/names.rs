@@ -45,12 +45,13 @@ pub fn check_client_or_serial(who: &str) -> Result<(), String> {
     let is_in_serial = |c: char| c.is_ascii_hexdigit() || c == ':';
     let is_name = (1..=CLIENT_NAME_BYTES_MAX).contains(&who.len()) && who.chars().all(is_in_name);
     let is_serial = who.contains(':') && who.chars().all(is_in_serial);
-    match is_name || is_serial {
-        true => Ok(()),
-        false => Err(format!(
+    if is_name || is_serial {
+        Ok(())
+    } else {
+        Err(format!(
             "`{}` is neither the name of a client nor a serial number",
             who.escape_debug()
-        )),
+        ))
     }
 }
 

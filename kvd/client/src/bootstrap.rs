@@ -535,9 +535,10 @@ pub fn with_port(address: &str) -> String {
     let has_port = address
         .rfind(':')
         .is_some_and(|colon| !address[colon..].contains(']'));
-    match has_port {
-        true => address.to_owned(),
-        false => format!("{address}:{DEFAULT_PORT}"),
+    if has_port {
+        address.to_owned()
+    } else {
+        format!("{address}:{DEFAULT_PORT}")
     }
 }
 

@@ -258,9 +258,10 @@ impl Client {
             seeds: seeds.clone(),
             watches_for,
         };
-        let addresses = match options.is_embedded() {
-            true => options.endpoints.clone(),
-            false => [seeds.addresses(), options.endpoints.clone()].concat(),
+        let addresses = if options.is_embedded() {
+            options.endpoints.clone()
+        } else {
+            [seeds.addresses(), options.endpoints.clone()].concat()
         };
         let addresses = AddressBook::new(&addresses, options.pinned);
         tokio::spawn(Engine::new(dial.clone(), inbox, addresses, engine_options).run());

@@ -52,9 +52,10 @@ pub enum NodeDirError {
 /// itself.
 #[must_use]
 pub fn config_file(path: &Path) -> PathBuf {
-    match path.is_dir() {
-        true => path.join(CONFIG),
-        false => path.to_owned(),
+    if path.is_dir() {
+        path.join(CONFIG)
+    } else {
+        path.to_owned()
     }
 }
 
@@ -95,9 +96,10 @@ fn choose(inside: PathBuf, configured: PathBuf) -> Result<PathBuf, NodeDirError>
     if is_same(&inside, &configured) {
         return Ok(inside);
     }
-    match inside.read_dir().is_ok_and(|mut it| it.next().is_none()) {
-        true => Ok(configured),
-        false => Err(NodeDirError::Ambiguous { inside, configured }),
+    if inside.read_dir().is_ok_and(|mut it| it.next().is_none()) {
+        Ok(configured)
+    } else {
+        Err(NodeDirError::Ambiguous { inside, configured })
     }
 }
 

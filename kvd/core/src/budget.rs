@@ -60,13 +60,14 @@ impl Budget {
     /// Checks that a node can hold a state of this size.
     pub fn check(self, needed: u64) -> Result<(), TooSmall> {
         let limit = self.state_bytes_max();
-        match needed <= limit {
-            true => Ok(()),
-            false => Err(TooSmall {
+        if needed <= limit {
+            Ok(())
+        } else {
+            Err(TooSmall {
                 budget: self,
                 needed,
                 limit,
-            }),
+            })
         }
     }
 

@@ -146,12 +146,11 @@ impl Measurement {
         let kept = room.max(budget.share().least_history_bytes());
         let shorter = (self.history_bytes > kept + budget.0 / 64).then_some(kept);
         let readers = self.has_waiting_answers.then_some(Action::EndSlowReaders);
-        Vec::from_iter(
-            shorter
-                .map(Action::ShortenHistory)
-                .into_iter()
-                .chain(readers),
-        )
+        shorter
+            .map(Action::ShortenHistory)
+            .into_iter()
+            .chain(readers)
+            .collect::<Vec<_>>()
     }
 
     /// Whether clients get the last room, if other processes take this much of the budget.

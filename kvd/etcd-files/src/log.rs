@@ -63,9 +63,10 @@ impl Log {
         let snapshot = Snapshot::decode(file.data)?;
         let head = snapshot.head.ok_or_else(|| damaged("it is empty"))?;
         let members = head.members.unwrap_or_default();
-        let v2: Value = match snapshot.data.is_empty() {
-            true => Value::Null,
-            false => serde_json::from_slice(&snapshot.data).map_err(damaged)?,
+        let v2: Value = if snapshot.data.is_empty() {
+            Value::Null
+        } else {
+            serde_json::from_slice(&snapshot.data).map_err(damaged)?
         };
         Ok(Log {
             members: members.voters.into_iter().chain(members.learners).collect(),

@@ -77,9 +77,10 @@ fn add_user(
             BCRYPT_COSTS.end()
         ))
     };
-    let password = match password.is_empty() || options.is_some_and(|it| it.no_password) {
-        true => None,
-        false => Some(PasswordHash::from_bcrypt(&password).ok_or_else(unusable)?),
+    let password = if password.is_empty() || options.is_some_and(|it| it.no_password) {
+        None
+    } else {
+        Some(PasswordHash::from_bcrypt(&password).ok_or_else(unusable)?)
     };
     changes.push(RightsChange::AddUser {
         user: name.clone(),
@@ -94,12 +95,13 @@ fn add_user(
 
 fn check_name(key: &[u8], name: &str) -> Result<()> {
     require(key == name.as_bytes(), "a user or role has two names")?;
-    match name.len() <= rights::NAME_BYTES_MAX {
-        true => Ok(()),
-        false => Err(Error::Unsupported(format!(
+    if name.len() <= rights::NAME_BYTES_MAX {
+        Ok(())
+    } else {
+        Err(Error::Unsupported(format!(
             "the name {name:?} has over {} bytes",
             rights::NAME_BYTES_MAX
-        ))),
+        )))
     }
 }
 
@@ -153,18 +155,16 @@ fn admitted(table: &RightsTable) -> impl Iterator<Item = (&String, &rights::User
 pub(crate) fn left_out(table: &RightsTable) -> Vec<String> {
     let lost = admitted(table)
         .filter(|(_, user)| user.password.as_ref().is_some_and(|it| !it.is_bcrypt()));
-    let mut parts = Vec::from_iter(
-        lost.map(|(name, _)| format!("the password of {name:?}, which has no hash of bcrypt")),
-    );
-    parts.extend(
-        table
-            .denied
-            .keys()
-            .map(|name| match table.users.contains_key(name) {
-                true => format!("the revoked user {name:?}"),
-                false => format!("the revocation of {name:?}"),
-            }),
-    );
+    let mut parts: Vec<_> = lost
+        .map(|(name, _)| format!("the password of {name:?}, which has no hash of bcrypt"))
+        .collect();
+    parts.extend(table.denied.keys().map(|name| {
+        if table.users.contains_key(name) {
+            format!("the revoked user {name:?}")
+        } else {
+            format!("the revocation of {name:?}")
+        }
+    }));
     let can_administer = |user: &rights::User| {
         user.roles.contains(ROOT) && user.password.as_ref().is_some_and(PasswordHash::is_bcrypt)
     };

@@ -167,9 +167,10 @@ impl Call {
 
     /// A view that includes every acknowledged write, or the node's own state.
     pub(crate) async fn view(&self, is_local: bool) -> Result<Arc<View>, Status> {
-        match is_local {
-            true => self.local_view().await,
-            false => self.linearizable_view().await,
+        if is_local {
+            self.local_view().await
+        } else {
+            self.linearizable_view().await
         }
     }
 
@@ -295,9 +296,10 @@ impl Call {
         if standing.has_corruption_alarm {
             return Err(Error::Corrupt.into());
         }
-        match needs_space && standing.has_space_alarm {
-            true => Err(Error::NoSpace.into()),
-            false => Ok(()),
+        if needs_space && standing.has_space_alarm {
+            Err(Error::NoSpace.into())
+        } else {
+            Ok(())
         }
     }
 }

@@ -252,11 +252,12 @@ impl Peer {
         let all = &self.shared.unproven_calls;
         let has_room = Arc::strong_count(all) * UNPROVEN_BYTES
             < self.shared.node.account().room(Kind::Request);
-        match has_room || self.holder.held(Kind::Request) <= ALLOWANCE_BYTES {
-            true => Ok(all.clone()),
-            false => Err(no_room(
+        if has_room || self.holder.held(Kind::Request) <= ALLOWANCE_BYTES {
+            Ok(all.clone())
+        } else {
+            Err(no_room(
                 "memory is short, and too many calls wait for a login",
-            )),
+            ))
         }
     }
 

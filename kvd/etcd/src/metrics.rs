@@ -206,7 +206,7 @@ impl Collector for Calls {
         for (method, tally) in used.filter(|(method, _)| !waits(*method)) {
             let (count, buckets) = (
                 tally.buckets.iter().sum(),
-                Vec::from_iter(BOUNDS.into_iter().zip(tally.buckets)),
+                BOUNDS.into_iter().zip(tally.buckets).collect::<Vec<_>>(),
             );
             family
                 .encode_family(&labels(method))?

@@ -42,11 +42,11 @@ pub(crate) async fn respond(
             } else {
                 &CHECKS
             };
-            let names = Vec::from_iter(
-                all.iter()
-                    .copied()
-                    .filter(|it| check.is_none_or(|only| only == *it)),
-            );
+            let names: Vec<_> = all
+                .iter()
+                .copied()
+                .filter(|it| check.is_none_or(|only| only == *it))
+                .collect();
             checks(shared, names, query, stranger.is_none()).await
         }
     }
@@ -107,9 +107,10 @@ pub(crate) fn not_found() -> Response<Body> {
 }
 
 fn code_of(is_healthy: bool) -> StatusCode {
-    match is_healthy {
-        true => StatusCode::OK,
-        false => StatusCode::SERVICE_UNAVAILABLE,
+    if is_healthy {
+        StatusCode::OK
+    } else {
+        StatusCode::SERVICE_UNAVAILABLE
     }
 }
 

@@ -59,9 +59,10 @@ pub enum Scope {
 impl Flags {
     /// Whose rights a connection has. The name `root` is a user like any other.
     pub(crate) fn principal_of(&self, shown: Principal) -> Principal {
-        match self.names_users && !shown.borrowed().is_anonymous() {
-            true => Principal::new(Role::Client, shown.name),
-            false => anybody(),
+        if self.names_users && !shown.borrowed().is_anonymous() {
+            Principal::new(Role::Client, shown.name)
+        } else {
+            anybody()
         }
     }
 }

@@ -301,10 +301,10 @@ impl Routes {
 
 /// A participant that comes again keeps its place in the queue.
 fn repetition_of(method: Method, call: &Call) -> Repetition {
-    match call.may_have_written.load(Relaxed) && !matches!(method, Method::Lock | Method::Campaign)
-    {
-        true => Repetition::Harmful,
-        false => Repetition::Harmless,
+    if call.may_have_written.load(Relaxed) && !matches!(method, Method::Lock | Method::Campaign) {
+        Repetition::Harmful
+    } else {
+        Repetition::Harmless
     }
 }
 
@@ -402,9 +402,10 @@ fn unknown_call(path: &str) -> Status {
     let (service, name) = path.rsplit_once('/').unwrap_or_default();
     let service = service.trim_start_matches('/');
     let is_its = |method: &Method| method.path()[1..].split('/').next() == Some(service);
-    Status::unimplemented(match Method::ALL.iter().any(is_its) {
-        true => format!("unknown method {name} for service {service}"),
-        false => format!("unknown service {service}"),
+    Status::unimplemented(if Method::ALL.iter().any(is_its) {
+        format!("unknown method {name} for service {service}")
+    } else {
+        format!("unknown service {service}")
     })
 }
 

@@ -66,11 +66,12 @@ fn access() -> Result<Access, Failure> {
 /// # Errors
 /// As for [`run`].
 pub(crate) fn run_with_token(args: &JoinArgs) -> Result<(), Failure> {
-    let token = match args.bundle == Path::new("-") {
-        true => read_token().map_err(|error| {
+    let token = if args.bundle == Path::new("-") {
+        read_token().map_err(|error| {
             Failure::new(ExitCode::Usage, format!("standard input: {error}")).caused_by(&error)
-        })?,
-        false => args.bundle.to_string_lossy().into_owned(),
+        })?
+    } else {
+        args.bundle.to_string_lossy().into_owned()
     };
     let (bundle, terms) = Bundle::from_token(&token)?;
     if has_joined(&bundle, args.dir.as_deref()) {

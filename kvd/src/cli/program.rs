@@ -54,9 +54,10 @@ impl Program {
             }
             command = command.find_subcommand_mut(word).expect("it was found");
         }
-        match words.is_empty() {
-            true => command.render_help(),
-            false => command.render_long_help(),
+        if words.is_empty() {
+            command.render_help()
+        } else {
+            command.render_long_help()
         }
     }
 

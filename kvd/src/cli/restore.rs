@@ -30,9 +30,10 @@ pub(crate) fn run(args: &RestoreArgs) -> Result<String, Failure> {
             .any(|it| it.starts_with(&format!("{name}=")))
     };
     let moved = ports::avoid_taken(&mut nodes, is_given);
-    let context_file = match args.no_context {
-        true => None,
-        false => Some(contexts::default_file().ok_or_else(|| usage(ContextError::NoPlace))?),
+    let context_file = if args.no_context {
+        None
+    } else {
+        Some(contexts::default_file().ok_or_else(|| usage(ContextError::NoPlace))?)
     };
     let (origin, old) = backup::read(&args.file, u64::MAX)?;
     if args.close_http {
@@ -169,16 +170,18 @@ struct Added {
 
 impl Added {
     fn meaning(&self) -> &'static str {
-        match self.is_default {
-            true => "for kvctl, now the default",
-            false => "for kvctl; the default stays what it was",
+        if self.is_default {
+            "for kvctl, now the default"
+        } else {
+            "for kvctl; the default stays what it was"
         }
     }
 
     fn flag(&self) -> String {
-        match self.is_default {
-            true => String::new(),
-            false => format!("--context {} ", self.name),
+        if self.is_default {
+            String::new()
+        } else {
+            format!("--context {} ", self.name)
         }
     }
 }

@@ -32,9 +32,10 @@ impl Args for SettingFlags {
             command.arg(
                 Arg::new(key.flag())
                     .long(key.flag())
-                    .value_name(match key.is_switch() {
-                        true => "true|false",
-                        false => key.kind.placeholder(),
+                    .value_name(if key.is_switch() {
+                        "true|false"
+                    } else {
+                        key.kind.placeholder()
                     })
                     .help(format!("{} [env: {}]", key.doc, key.variable()))
                     .help_heading("Settings (over the file)")

@@ -114,11 +114,10 @@ impl From<ConfigError> for Failure {
 /// What to do about a file or directory whose `mode` is too wide.
 fn permissions_help(private: &str, mode: u32) -> String {
     let help = format!("chmod {private} it, and check who may have read it");
-    match raft_net::Access::Group.allows(mode) {
-        true => {
-            format!("{help}; or set node.access = \"group\" if its group is meant to have access")
-        }
-        false => format!("{help}; on a share without Unix modes, set KVD_NODE_ACCESS=any"),
+    if raft_net::Access::Group.allows(mode) {
+        format!("{help}; or set node.access = \"group\" if its group is meant to have access")
+    } else {
+        format!("{help}; on a share without Unix modes, set KVD_NODE_ACCESS=any")
     }
 }
 

@@ -137,9 +137,12 @@ impl Disk {
     /// Closes the log after an orderly stop, and otherwise leaves it as a crash would.
     pub(super) async fn end(self, is_orderly: bool) -> Result<(), Failure> {
         let log = self.log;
-        let ended = tokio::task::spawn_blocking(move || match is_orderly {
-            true => log.close(),
-            false => log.abandon(),
+        let ended = tokio::task::spawn_blocking(move || {
+            if is_orderly {
+                log.close()
+            } else {
+                log.abandon()
+            }
         });
         ended.await.expect("ending the log does not panic")
     }

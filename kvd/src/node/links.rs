@@ -226,12 +226,13 @@ impl Links {
         peer: u64,
         refusal: Refusal,
     ) -> Result<(), Failure> {
-        match refusal == Refusal::TooManyConnections {
-            true => tracing::warn!(
+        if refusal == Refusal::TooManyConnections {
+            tracing::warn!(
                 peer,
                 "refused by a peer that has another start of this node"
-            ),
-            false => tracing::warn!(peer, %refusal, "refused by a peer"),
+            )
+        } else {
+            tracing::warn!(peer, %refusal, "refused by a peer")
         }
         if refusal == Refusal::Removed {
             shared.driver.step(Input::Removed { by: NodeId(peer) });

@@ -150,7 +150,7 @@ impl Logins {
             Binding::PeriodOfAuth => &[cluster, store.auth_pauses(), self.token_lifetime_ms()],
             Binding::Keys(digest) => &[cluster, digest.wrapping_add(store.auth_pauses())],
         };
-        let bytes = Vec::from_iter(parts.iter().flat_map(|part| part.to_le_bytes()));
+        let bytes: Vec<_> = parts.iter().flat_map(|part| part.to_le_bytes()).collect();
         self.0.realm.store(command_crc(&bytes), Relaxed);
     }
 

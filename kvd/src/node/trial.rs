@@ -16,7 +16,7 @@ use crate::offline::lost_quorum;
 pub(crate) fn check_ports(config: &Config, has_http_port: bool) -> Result<(), Failure> {
     check_files(config)?;
     let of_etcd = config.etcd_ports().into_iter();
-    let mut ports = Vec::from_iter(of_etcd.map(|port| ("etcd listener", port.listen)));
+    let mut ports: Vec<_> = of_etcd.map(|port| ("etcd listener", port.listen)).collect();
     let http = config.http.listen.filter(|_| !has_http_port);
     ports.extend(http.map(|listen| ("HTTP listener", listen)));
     ports.extend(

@@ -158,14 +158,12 @@ impl Tunnels {
     /// Serves the client of a peer, for as long as this node does not deny it either.
     fn serve(&self, clients: &mut Clients, pipe: Pipe, principal: Principal) {
         let trail = clients.audit.trail("tunnel", None, None);
-        let admitted = match self.gate.endpoint.credentials().authenticates_peers() {
-            true => self
-                .gate
+        let admitted = if self.gate.endpoint.credentials().authenticates_peers() {
+            self.gate
                 .admit(principal.borrowed())
-                .map_err(|why| why.to_string()),
-            false => {
-                Err("peers are not authenticated; use the admin socket of that member".to_owned())
-            }
+                .map_err(|why| why.to_string())
+        } else {
+            Err("peers are not authenticated; use the admin socket of that member".to_owned())
         };
         if let Err(why) = admitted {
             trail.refused(Some(&principal), &why);

@@ -137,12 +137,13 @@ pub(crate) fn join_with_file(
             let help = "copy the bundle again, and repeat the join";
             return Failure::from(error).in_file(file).with_help(help);
         }
-        match matches!(
+        if matches!(
             error,
             JoinError::Bundle(_) | JoinError::Credentials(_) | JoinError::OtherNode { .. }
         ) {
-            true => Failure::from(error).in_file(file),
-            false => error.into(),
+            Failure::from(error).in_file(file)
+        } else {
+            error.into()
         }
     };
     let (bundle, terms, state) =

@@ -52,7 +52,7 @@ pub(crate) fn cluster(dir: &Path, count: usize) -> Result<Vec<Config>, Failure> 
         return Err(Failure::new(ExitCode::Usage, what));
     }
     let _lock = lock(dir)?;
-    let homes = Vec::from_iter((0..count).map(|place| dir.join(name_at(place))));
+    let homes: Vec<_> = (0..count).map(|place| dir.join(name_at(place))).collect();
     create_once(dir, &homes)?;
     let configs = homes.iter().map(|home| existing(home));
     let configs = configs.collect::<Result<Vec<_>, _>>()?;

@@ -173,9 +173,10 @@ impl Survivors {
 
     /// How the cluster gets further members after the recovery.
     pub(crate) fn growth_advice(&self) -> &'static str {
-        match self.inquiry.has_newcomers {
-            true => "start the other nodes with empty directories; they join by themselves",
-            false => "kvctl member add NEW=ADDR",
+        if self.inquiry.has_newcomers {
+            "start the other nodes with empty directories; they join by themselves"
+        } else {
+            "kvctl member add NEW=ADDR"
         }
     }
 
@@ -251,9 +252,10 @@ pub(crate) fn plan_for(
         let is_newest = newest
             .as_ref()
             .is_none_or(|best| plan::is_newer(&next.survivor, &best.survivor));
-        let older = match is_newest {
-            true => newest.replace(next).and_then(|mut it| it.lock.take()),
-            false => next.lock.take(),
+        let older = if is_newest {
+            newest.replace(next).and_then(|mut it| it.lock.take())
+        } else {
+            next.lock.take()
         };
         locks.extend(older);
     }

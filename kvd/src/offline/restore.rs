@@ -151,9 +151,10 @@ impl FirstState {
             key_bytes,
             value_bytes,
         } = longest;
-        match longest.beyond_defaults().is_empty() {
-            true => writeln!(out, "{MAGIC} 1 {bytes} {index}")?,
-            false => writeln!(out, "{MAGIC} 2 {bytes} {index} {key_bytes} {value_bytes}")?,
+        if longest.beyond_defaults().is_empty() {
+            writeln!(out, "{MAGIC} 1 {bytes} {index}")?
+        } else {
+            writeln!(out, "{MAGIC} 2 {bytes} {index} {key_bytes} {value_bytes}")?
         }
         out.write_all(text.as_bytes())?;
         for block in self.blocks(bundle.cluster.0, &bundle.members) {
@@ -305,8 +306,9 @@ fn parse_numbers(text: &str) -> Result<(u64, u64, Longest), BundleError> {
         ),
         _ => return Err(damaged()),
     };
-    match bytes <= BUNDLE_BYTES_MAX && index > 0 {
-        true => Ok((bytes, index, longest)),
-        false => Err(damaged()),
+    if bytes <= BUNDLE_BYTES_MAX && index > 0 {
+        Ok((bytes, index, longest))
+    } else {
+        Err(damaged())
     }
 }

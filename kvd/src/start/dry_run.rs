@@ -41,7 +41,7 @@ impl<D: Disk> Start<D> {
         format!(
             "The plan for {:?}:\n{}",
             self.dir(),
-            String::from_iter(lines)
+            lines.collect::<String>()
         )
     }
 

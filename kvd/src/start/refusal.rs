@@ -250,7 +250,7 @@ fn ways(ways: &[(&str, &[&str])]) -> String {
     let sentences = ways.iter().map(|(goal, steps)| {
         let numbered = (1..).zip(*steps);
         let steps = numbered.map(|(number, step)| format!("({number}) {step}"));
-        format!("{goal}: {}.", Vec::from_iter(steps).join("; "))
+        format!("{goal}: {}.", steps.collect::<Vec<_>>().join("; "))
     });
-    Vec::from_iter(sentences).join(" ")
+    sentences.collect::<Vec<_>>().join(" ")
 }

@@ -153,7 +153,10 @@ impl Surroundings<SimDisk> for World {
 
     fn check_ports(&mut self) -> Result<(), Failure> {
         let left = self.ports_pass.checked_sub(1);
-        self.ports_pass = left.ok_or(Failure::start("a port", &"it is taken"))?;
+        self.ports_pass = left.ok_or(Failure::start(
+            "a port",
+            &std::io::Error::other("it is taken"),
+        ))?;
         Ok(())
     }
 

@@ -52,9 +52,10 @@ impl Store {
         let old = self.applied.max(self.revision);
         // Numbers grow slower than a clock in microseconds. So a right clock is ahead of them all,
         // and no margin may be added: it would put this cluster ahead of the next one.
-        match now_us > old.max(GAP) {
-            true => now_us,
-            false => old.saturating_add(GAP),
+        if now_us > old.max(GAP) {
+            now_us
+        } else {
+            old.saturating_add(GAP)
         }
     }
 }

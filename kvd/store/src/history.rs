@@ -162,9 +162,10 @@ impl History {
     /// Adds the newest revision, which wrote one key.
     pub(crate) fn add_write(&mut self, revision: u64, log_time_ms: u64, changed: Changed) {
         self.count(&changed);
-        let keys = match changed.existed && !is_in_map(revision) {
-            true => Touched::Overwritten(changed.key),
-            false => Touched::One(self.keep_past(revision, changed)),
+        let keys = if changed.existed && !is_in_map(revision) {
+            Touched::Overwritten(changed.key)
+        } else {
+            Touched::One(self.keep_past(revision, changed))
         };
         self.add(revision, log_time_ms, keys);
     }

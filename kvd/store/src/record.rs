@@ -84,9 +84,10 @@ const _: () = assert!(size_of::<Record>() == 2 * size_of::<usize>());
 impl Record {
     /// Copies a key and a value, so the record keeps no larger buffer alive.
     pub(crate) fn new(key: &[u8], value: &[u8], numbers: Numbers) -> Record {
-        match key.len() + value.len() <= PACKED_BYTES_MAX {
-            true => Record(Layout::Packed(pack(key, value, numbers))),
-            false => Record::sharing(key, Bytes::copy_from_slice(value), numbers),
+        if key.len() + value.len() <= PACKED_BYTES_MAX {
+            Record(Layout::Packed(pack(key, value, numbers)))
+        } else {
+            Record::sharing(key, Bytes::copy_from_slice(value), numbers)
         }
     }
 
@@ -175,9 +176,10 @@ impl Record {
     /// The [`Record::memory_bytes`] of what [`Record::new`] makes of these lengths.
     pub(crate) fn memory_for(key_bytes: usize, value_bytes: usize) -> u64 {
         let own = key_bytes + value_bytes;
-        match own <= PACKED_BYTES_MAX {
-            true => block_bytes(COUNTERS_BYTES + LENGTHS_BYTES + own + NUMBERS_BYTES_USUAL),
-            false => memory_apart(key_bytes, value_bytes),
+        if own <= PACKED_BYTES_MAX {
+            block_bytes(COUNTERS_BYTES + LENGTHS_BYTES + own + NUMBERS_BYTES_USUAL)
+        } else {
+            memory_apart(key_bytes, value_bytes)
         }
     }
 

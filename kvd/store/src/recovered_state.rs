@@ -29,9 +29,10 @@ impl Store {
         }
         let edit = |id| MemberEdit::State {
             id,
-            state: match id == own {
-                true => MemberState::Voter,
-                false => MemberState::Removed,
+            state: if id == own {
+                MemberState::Voter
+            } else {
+                MemberState::Removed
             },
         };
         let edits = table.present().map(|(id, _)| edit(id)).collect();

@@ -105,9 +105,10 @@ async fn interrupted_creation_goes_on() {
         let draft = dir.path().join("keys.new");
         let planned = NewCluster::on_loopback("local", 2).unwrap();
         let bundles = planned.write(&draft).unwrap();
-        match has_keys {
-            true => drop(kvd::join::join(&bundles[0], Some(&dir.path().join("n1"))).unwrap()),
-            false => fs::remove_file(draft.join("ca.key")).unwrap(),
+        if has_keys {
+            drop(kvd::join::join(&bundles[0], Some(&dir.path().join("n1"))).unwrap())
+        } else {
+            fs::remove_file(draft.join("ca.key")).unwrap()
         }
         let nodes = cluster(dir.path(), 2).unwrap();
         assert_eq!(visit(&nodes[1]).await, 1);

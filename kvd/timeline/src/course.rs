@@ -189,9 +189,10 @@ impl<'a> Facts<'a> {
             let to_us = self.end_of_reign(tenure, self.tenures.get(number + 1));
             let to_us = to_us.min(self.known_until(tenure).unwrap_or(to_us));
             let (from_us, to_us) = (tenure.from_us, to_us.max(tenure.from_us));
-            let accuracy = match tenure.is_dated {
-                true => Accuracy::About,
-                false => Accuracy::AtLeast,
+            let accuracy = if tenure.is_dated {
+                Accuracy::About
+            } else {
+                Accuracy::AtLeast
             };
             Some(Reign {
                 lane: tenure.lane?,

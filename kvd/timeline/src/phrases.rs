@@ -13,9 +13,12 @@ const DAY_US: i64 = 86_400_000_000;
 /// two noncharacters would make an SVG file invalid.
 pub(crate) fn printable(text: &str) -> String {
     let is_unfit = |letter: char| letter.is_control() || matches!(letter, '\u{fffe}' | '\u{ffff}');
-    let escaped = text.chars().map(|letter| match is_unfit(letter) {
-        true => letter.escape_default().to_string(),
-        false => letter.to_string(),
+    let escaped = text.chars().map(|letter| {
+        if is_unfit(letter) {
+            letter.escape_default().to_string()
+        } else {
+            letter.to_string()
+        }
     });
     escaped.collect()
 }
@@ -53,9 +56,10 @@ pub(crate) fn period(course: &Course) -> String {
         return format!("{from} to {to}");
     }
     let (first, last) = (date(course.from_us), date(course.to_us));
-    match first == last {
-        true => format!("{first}, {from} to {to} UTC"),
-        false => format!("{first} {from} to {last} {to} UTC"),
+    if first == last {
+        format!("{first}, {from} to {to} UTC")
+    } else {
+        format!("{first} {from} to {last} {to} UTC")
     }
 }
 
@@ -69,9 +73,10 @@ fn date(at_us: i64) -> String {
 /// `no leader for 540 ms`
 pub(crate) fn outage_words(outage: &Outage) -> String {
     let length = outage.length_in_words();
-    match outage.whole().is_over {
-        true => format!("no leader for {length}"),
-        false => format!("no leader for {length} so far"),
+    if outage.whole().is_over {
+        format!("no leader for {length}")
+    } else {
+        format!("no leader for {length} so far")
     }
 }
 
@@ -96,9 +101,10 @@ pub(crate) fn mark_length(mark: &Mark) -> Option<String> {
 
 /// The time in the row of a trouble. It includes the start unless the row stands at that time.
 pub(crate) fn mark_time(mark: &Mark, course: &Course) -> String {
-    match mark.is_dated() {
-        true => mark_length(mark).unwrap_or_default(),
-        false => mark.whole.in_words(course.to_us),
+    if mark.is_dated() {
+        mark_length(mark).unwrap_or_default()
+    } else {
+        mark.whole.in_words(course.to_us)
     }
 }
 

@@ -487,9 +487,10 @@ impl fmt::Display for Event {
                 voters, learners, ..
             } => {
                 write!(f, "members: {}", names(voters))?;
-                match learners.is_empty() {
-                    true => Ok(()),
-                    false => write!(f, "; learners: {}", names(learners)),
+                if learners.is_empty() {
+                    Ok(())
+                } else {
+                    write!(f, "; learners: {}", names(learners))
                 }
             }
             Event::SnapshotWritten { index, ms } => write!(f, "snapshot {index} in {ms} ms"),

@@ -139,9 +139,10 @@ impl Diagram<'_> {
         let marks = || course.marks.iter();
         let is_unsure = marks().any(|it| it.whole.is_unsure());
         let is_away = |it: &Mark| it.trouble != Trouble::SlowDisk && !it.whole.is_unsure();
-        let away = match marks().any(|it| it.trouble == Trouble::Removed) {
-            true => "down, paused, cut off or removed",
-            false => "down, paused or cut off",
+        let away = if marks().any(|it| it.trouble == Trouble::Removed) {
+            "down, paused, cut off or removed"
+        } else {
+            "down, paused or cut off"
         };
         let events = || self.story.shown().map(|(_, it)| &it.record.event);
         let all = [
@@ -166,9 +167,10 @@ impl Diagram<'_> {
 
     fn row(&mut self, at_us: i64, row: Row<'_>) {
         let mut lanes = self.lanes(at_us);
-        let mut time = match row.is_dated() {
-            true => precise_clock(at_us),
-            false => String::new(),
+        let mut time = if row.is_dated() {
+            precise_clock(at_us)
+        } else {
+            String::new()
         };
         let name = |lane: usize| &self.story.lanes[lane].node;
         let words = match row {
@@ -200,9 +202,10 @@ impl Diagram<'_> {
 
     fn outage_sign(&self, at_us: i64) -> char {
         let mut outages = self.course.outages.iter();
-        match outages.any(|it| self.covers(it.from_us, it.to_us, at_us)) {
-            true => self.signs.outage,
-            false => ' ',
+        if outages.any(|it| self.covers(it.from_us, it.to_us, at_us)) {
+            self.signs.outage
+        } else {
+            ' '
         }
     }
 
@@ -241,9 +244,10 @@ impl Diagram<'_> {
     /// Marks the lane of an event, and draws an arrow to its receiver.
     fn put_event(&self, lanes: &mut [char], entry: &Entry) {
         let own = entry.lane * LANE_WIDTH;
-        lanes[own] = match is_election(&entry.record.event) {
-            true => self.signs.elected,
-            false => self.signs.event,
+        lanes[own] = if is_election(&entry.record.event) {
+            self.signs.elected
+        } else {
+            self.signs.event
         };
         match self.story.receiver(entry).map(|lane| lane * LANE_WIDTH) {
             Some(other) if other < own => {

@@ -135,9 +135,10 @@ fn outage_in_words(gap: &Gap<'_>) -> Option<String> {
     let has_timed_out = !gap.losses.is_empty()
         || (gap.old).is_some_and(|old| matches!(old.end, End::Fall(_, Reason::QuorumLost)));
     // The bound alone would hide that most of the outage passed before a node noticed it.
-    Some(match gap.accuracy == Accuracy::AtLeast && has_timed_out {
-        true => format!("{length} after an election timeout"),
-        false => length,
+    Some(if gap.accuracy == Accuracy::AtLeast && has_timed_out {
+        format!("{length} after an election timeout")
+    } else {
+        length
     })
 }
 

@@ -156,9 +156,10 @@ impl Story {
 
     fn guess_presence(&self, lane: usize) -> Presence {
         let last = self.lanes[lane].silent.last();
-        match last.is_some_and(|silent| silent.end == self.entries.len()) {
-            true => Presence::Silent,
-            false => Presence::Runs,
+        if last.is_some_and(|silent| silent.end == self.entries.len()) {
+            Presence::Silent
+        } else {
+            Presence::Runs
         }
     }
 }

@@ -213,9 +213,10 @@ pub(crate) fn ask_for_votes<S: Storage>(core: &mut Core<S>, transfer: bool) {
 }
 
 fn check_voter<S: Storage>(core: &Core<S>, from: NodeId) -> Result<(), Rejected> {
-    match core.membership.current().is_voter(from) {
-        true => Ok(()),
-        false => Err(Rejected::UnknownSender { from }),
+    if core.membership.current().is_voter(from) {
+        Ok(())
+    } else {
+        Err(Rejected::UnknownSender { from })
     }
 }
 

@@ -151,12 +151,13 @@ impl Leader {
 }
 
 fn why_relieved<S: Storage>(core: &Core<S>, successor: Option<NodeId>) -> Event {
-    match core.fitness.is_unfit() {
-        true => Event::Unfit { successor },
-        false => Event::SlowDisk {
+    if core.fitness.is_unfit() {
+        Event::Unfit { successor }
+    } else {
+        Event::SlowDisk {
             age_ticks: core.fitness.age_ticks(),
             successor,
-        },
+        }
     }
 }
 

@@ -86,12 +86,13 @@ pub(super) fn content(log: &impl TestLog, model: &MemoryStorage) -> Result<(), S
 fn first_index(found: LogIndex, model: &MemoryStorage) -> Result<(), String> {
     let low = model.first_index();
     let high = model.snapshot().map_or(low, |it| it.id.index.next());
-    match (low..=high).contains(&found) {
-        true => Ok(()),
-        false => Err(format!(
+    if (low..=high).contains(&found) {
+        Ok(())
+    } else {
+        Err(format!(
             "first_index() is {found}, expected {low} to {high}: a log purges only what a snapshot \
-             covers, and keeps nothing from before an installed one"
-        )),
+         covers, and keeps nothing from before an installed one"
+        ))
     }
 }
 
@@ -184,10 +185,11 @@ fn difference(found: &Entry, expected: &Entry) -> String {
 }
 
 fn same<T: PartialEq + Debug>(call: &str, found: T, expected: T, rule: &str) -> Result<(), String> {
-    match found == expected {
-        true => Ok(()),
-        false => Err(format!(
+    if found == expected {
+        Ok(())
+    } else {
+        Err(format!(
             "{call} is {found:?}, expected {expected:?}: {rule}"
-        )),
+        ))
     }
 }

@@ -92,12 +92,11 @@ impl Steps {
     /// Entries that conflict with the log begin with a term that it has never had.
     fn append(&mut self, first: LogIndex, log: &MemoryStorage) -> Vec<Entry> {
         let before = log.term(first.prev()).expect("it is in the log");
-        match first <= log.last_index() || before == Term(0) {
-            true => {
-                let term = self.unused_term(before);
-                self.entries(first, term)
-            }
-            false => self.entries(first, before),
+        if first <= log.last_index() || before == Term(0) {
+            let term = self.unused_term(before);
+            self.entries(first, term)
+        } else {
+            self.entries(first, before)
         }
     }
 
@@ -105,9 +104,10 @@ impl Steps {
     fn install(&mut self, persist: &mut Persist, lowest: LogIndex, log: &MemoryStorage) {
         let index = LogIndex(self.leap(lowest.0));
         let term = self.unused_term(log.snapshot().map_or(Term(0), |it| it.id.term));
-        let (configuration, configuration_index) = match self.changes_members {
-            true => (self.configuration(), index),
-            false => (log.initial_state().configuration, LogIndex(0)),
+        let (configuration, configuration_index) = if self.changes_members {
+            (self.configuration(), index)
+        } else {
+            (log.initial_state().configuration, LogIndex(0))
         };
         persist.snapshot = Some(Box::new(SnapshotMeta {
             id: EntryId { index, term },
@@ -178,9 +178,10 @@ impl Steps {
             1 if self.changes_members => (EntryKind::Configuration, self.configuration().encode()),
             _ => (EntryKind::Command, self.command()),
         };
-        let checksum = match payload.is_empty() {
-            true => 0,
-            false => (self.checksum)(&payload),
+        let checksum = if payload.is_empty() {
+            0
+        } else {
+            (self.checksum)(&payload)
         };
         Entry {
             index,

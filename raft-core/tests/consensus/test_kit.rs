@@ -88,16 +88,18 @@ impl Storage for Log {
 
     fn last_index(&self) -> LogIndex {
         let last = self.inner.last_index();
-        match self.quirk == Quirk::HasIndexesOf32Bits {
-            true => LogIndex(last.0 % (1 << 32)),
-            false => last,
+        if self.quirk == Quirk::HasIndexesOf32Bits {
+            LogIndex(last.0 % (1 << 32))
+        } else {
+            last
         }
     }
 
     fn term(&self, index: LogIndex) -> Result<Term, StorageError> {
-        match self.quirk == Quirk::ForgetsThePurgedTerm && index == self.first_index().prev() {
-            true => Ok(Term(0)),
-            false => self.inner.term(index),
+        if self.quirk == Quirk::ForgetsThePurgedTerm && index == self.first_index().prev() {
+            Ok(Term(0))
+        } else {
+            self.inner.term(index)
         }
     }
 
@@ -107,9 +109,10 @@ impl Storage for Log {
         max_bytes: u64,
         into: &mut Vec<Entry>,
     ) -> Result<(), StorageError> {
-        match self.quirk == Quirk::IgnoresTheByteLimit {
-            true => self.inner.entries(range, u64::MAX, into),
-            false => self.inner.entries(range, max_bytes, into),
+        if self.quirk == Quirk::IgnoresTheByteLimit {
+            self.inner.entries(range, u64::MAX, into)
+        } else {
+            self.inner.entries(range, max_bytes, into)
         }
     }
 

@@ -25,9 +25,10 @@ impl<F: Fs> Wal<F> {
 
     /// The largest payload that this log takes.
     pub(super) fn payload_bytes_max(&self) -> u64 {
-        match self.accepts_large {
-            true => crate::record::PAYLOAD_BYTES_MAX as u64,
-            false => self.options.payload_bytes_max(),
+        if self.accepts_large {
+            crate::record::PAYLOAD_BYTES_MAX as u64
+        } else {
+            self.options.payload_bytes_max()
         }
     }
 

@@ -87,20 +87,22 @@ impl<F: Fs> Wal<F> {
 
     /// The options under which segments for new entries are allocated.
     pub(super) fn append_options(&self) -> Options {
-        match self.uses_reserve {
-            true => Options {
+        if self.uses_reserve {
+            Options {
                 reserve_bytes: LAST_BYTES.min(self.options.reserve_bytes),
                 ..self.options.clone()
-            },
-            false => self.shared.headroom.added_to(&self.options),
+            }
+        } else {
+            self.shared.headroom.added_to(&self.options)
         }
     }
 
     /// The size up to which the log may grow for new entries.
     pub(super) fn size_limit(&self) -> u64 {
-        match self.uses_reserve {
-            true => u64::MAX,
-            false => self.shared.limit(&self.options),
+        if self.uses_reserve {
+            u64::MAX
+        } else {
+            self.shared.limit(&self.options)
         }
     }
 }

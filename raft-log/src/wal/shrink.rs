@@ -45,9 +45,10 @@ impl<F: Fs> Wal<F> {
         self.sync()?;
         let end_term = self.term(from - 1);
         let end_term = end_term.ok_or(WalError::UnknownEnd { index: from - 1 })?;
-        let spare = match self.repairs.last() >= from {
-            true => Some(self.take_spare_for_copies(self.bytes_of_copies_before(from))?),
-            false => None,
+        let spare = if self.repairs.last() >= from {
+            Some(self.take_spare_for_copies(self.bytes_of_copies_before(from))?)
+        } else {
+            None
         };
         let (dropped, keep) = self.unlist(from).map_err(|fault| self.shared.fail(fault))?;
         self.lower(from, end_term, &keep)

@@ -109,16 +109,18 @@ impl<F: Fs> Wal<F> {
         let available = available
             .during("measure", &self.dir)
             .map_err(|fault| self.shared.fail(fault))?;
-        match needed <= available {
-            true => Ok(()),
-            false => Err(WalError::NoSpace { needed, available }),
+        if needed <= available {
+            Ok(())
+        } else {
+            Err(WalError::NoSpace { needed, available })
         }
     }
 
     fn remove_replaced(&mut self, index: u64, term: u64) -> Result<(), WalError> {
-        match self.may_end_at(index, term) {
-            true => self.purge_prefix(index, term),
-            false => self.reset(index, term),
+        if self.may_end_at(index, term) {
+            self.purge_prefix(index, term)
+        } else {
+            self.reset(index, term)
         }
     }
 }

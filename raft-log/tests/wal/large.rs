@@ -121,7 +121,9 @@ fn open_and_inspect_need_no_memory_for_a_whole_segment() {
     };
     Wal::create(&OsFs, &dir, BINDING, &options).unwrap();
     let open = || Wal::open(&OsFs, &dir, BINDING, options.clone()).unwrap().0;
-    let entries = Vec::from_iter((1..=200).map(|index| (index, 1, payload(index, 1, 0, LARGE))));
+    let entries: Vec<_> = (1..=200)
+        .map(|index| (index, 1, payload(index, 1, 0, LARGE)))
+        .collect();
     let mut wal = open();
     append(&mut wal, &entries).unwrap();
     wal.sync().unwrap();

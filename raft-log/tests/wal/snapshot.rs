@@ -65,9 +65,10 @@ fn snapshot_and_log_agree_after_a_power_cut_at_any_call() {
             let mut wal = open(&fs).unwrap();
             let snapshot = wal.load_snapshot().unwrap().unwrap();
             assert_eq!(wal.floor(), (snapshot.index, snapshot.term));
-            let expected = match is_saved || snapshot.data == "new" {
-                true => ((index, term), last, "new".into()),
-                false => ((2, 1), 12, "old".into()),
+            let expected = if is_saved || snapshot.data == "new" {
+                ((index, term), last, "new".into())
+            } else {
+                ((2, 1), 12, "old".into())
             };
             assert_eq!((wal.floor(), wal.last_index(), snapshot.data), expected);
             if is_saved {

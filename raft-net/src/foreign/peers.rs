@@ -71,7 +71,10 @@ impl Peers {
         if let Peers::Certified(_, files) = self {
             check(
                 files,
-                &Vec::from_iter(issued.iter().map(|it| it.clone().into_owned())),
+                &issued
+                    .iter()
+                    .map(|it| it.clone().into_owned())
+                    .collect::<Vec<_>>(),
             )?;
         }
         let claimed = Identity::from_certificate(claim).ok();

@@ -39,8 +39,8 @@ impl Certificate {
 
     /// This certificate, its issuer, and so on, as far as they are among `all`.
     fn path<'a>(&'a self, all: &'a [Certificate]) -> Vec<&'a Certificate> {
-        let all = Vec::from_iter([self].into_iter().chain(all));
-        let path = crate::chain::path(&Vec::from_iter(all.iter().map(|it| it.der.clone())), 0);
+        let all: Vec<_> = [self].into_iter().chain(all).collect();
+        let path = crate::chain::path(&all.iter().map(|it| it.der.clone()).collect::<Vec<_>>(), 0);
         path.into_iter().map(|at| all[at]).collect()
     }
 }

@@ -30,18 +30,20 @@ pub fn host_name(text: &str) -> Result<String, IdentityError> {
     let wrong = |expected| Err(IdentityError::new(text, expected));
     let in_brackets = text.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
     if let Ok(address) = in_brackets.unwrap_or(text).parse::<IpAddr>() {
-        return match address.is_unspecified() {
-            true => wrong("an address that a client can dial"),
-            false => Ok(address.to_string()),
+        return if address.is_unspecified() {
+            wrong("an address that a client can dial")
+        } else {
+            Ok(address.to_string())
         };
     }
     if DnsName::try_from(text).is_err() {
         return wrong("a DNS name or an IP address (without a port or a wildcard)");
     }
     let name = text.trim_end_matches('.').to_ascii_lowercase();
-    match is_node_dns_name(&name) {
-        true => wrong("a host: names that end in node.kvd identify the nodes"),
-        false => Ok(name),
+    if is_node_dns_name(&name) {
+        wrong("a host: names that end in node.kvd identify the nodes")
+    } else {
+        Ok(name)
     }
 }
 

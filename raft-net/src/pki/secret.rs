@@ -163,7 +163,9 @@ fn check(secret: &str) -> Result<(), String> {
     if secret.starts_with('#') || !secret.bytes().all(|byte| byte.is_ascii_graphic()) {
         return Err("a secret is ASCII without spaces, and its file has no comments".into());
     }
-    if secret.len() < CHARACTERS_MIN || BTreeSet::from_iter(secret.bytes()).len() < DIFFERENT_MIN {
+    if secret.len() < CHARACTERS_MIN
+        || secret.bytes().collect::<BTreeSet<_>>().len() < DIFFERENT_MIN
+    {
         return Err(format!(
             "a secret needs at least {CHARACTERS_MIN} random characters"
         ));

@@ -169,11 +169,10 @@ fn assert_no_key(told: &str, blocks: &[Block]) {
 #[test]
 fn file_gives_all_its_blocks_or_is_refused() {
     let (blocks, path) = (blocks(), tempfile::NamedTempFile::new().unwrap());
-    let chain = Vec::from_iter(
-        blocks[..3]
-            .iter()
-            .map(|it| CertificateDer::from(&it.der[..])),
-    );
+    let chain: Vec<_> = blocks[..3]
+        .iter()
+        .map(|it| CertificateDer::from(&it.der[..]))
+        .collect();
     for seed in 0..300 {
         let (rng, mut order) = (&mut StdRng::seed_from_u64(seed), Vec::from_iter(&blocks));
         order.shuffle(rng);
@@ -184,15 +183,14 @@ fn file_gives_all_its_blocks_or_is_refused() {
             _ if seed % 7 == 0 => block.der.clone(),
             _ => saved(&block.pem, encode, rng),
         });
-        let file = Vec::from_iter(parts.flatten());
+        let file: Vec<_> = parts.flatten().collect();
 
         for kind in [Kind::Certificate, Kind::Key, Kind::List] {
-            let all = Vec::from_iter(
-                order
-                    .iter()
-                    .filter(|it| it.kind == kind)
-                    .map(|it| it.der.clone()),
-            );
+            let all: Vec<_> = order
+                .iter()
+                .filter(|it| it.kind == kind)
+                .map(|it| it.der.clone())
+                .collect();
             match read(kind, &file) {
                 Ok(found) => assert!(found == all, "seed {seed}: {} of {kind:?}", found.len()),
                 Err(error) => assert!(victim.is_some(), "seed {seed}: {error}"),
@@ -279,7 +277,11 @@ fn only_blocks_that_hide_no_certificate_are_passed_over() {
 #[test]
 fn block_in_comments_does_not_count() {
     let blocks = blocks();
-    let comments = String::from_iter(blocks[1].pem.lines().flat_map(|line| ["# ", line, "\n"]));
+    let comments: String = blocks[1]
+        .pem
+        .lines()
+        .flat_map(|line| ["# ", line, "\n"])
+        .collect();
     let comments =
         comments + "# paste between -----BEGIN CERTIFICATE----- and -----END CERTIFICATE-----\n";
     let found = read(Kind::Certificate, (comments + &blocks[2].pem).as_bytes());

@@ -46,7 +46,7 @@ fn measure(leader: SocketAddr, options: &Options) -> Vec<Duration> {
     let start = Instant::now() + WARM_UP;
     let end = start + options.duration;
     let spawn = |_| std::thread::spawn(move || put_during(leader, keys, start..end));
-    let clients = Vec::from_iter((0..CLIENTS).map(spawn));
+    let clients: Vec<_> = (0..CLIENTS).map(spawn).collect();
     let mut latencies = Vec::new();
     for client in clients {
         latencies.extend(client.join().expect("no client panics"));

@@ -22,13 +22,13 @@ pub(crate) fn start_etcd(cluster: &Cluster) -> Vec<RealEtcd> {
 }
 
 pub(crate) fn urls(etcd: &[RealEtcd]) -> String {
-    Vec::from_iter(etcd.iter().map(RealEtcd::url)).join(",")
+    etcd.iter().map(RealEtcd::url).collect::<Vec<_>>().join(",")
 }
 
 /// `kvctl bench` with these flags. It keeps its keys: every measurement has clusters of its own.
 pub(crate) fn command(cluster: &Cluster, flags: &str) -> Command {
     let line = format!("bench --prefix b/ --keep --timeout 30s -o json {flags}");
-    cluster.kvctl_command(&Vec::from_iter(line.split_whitespace()))
+    cluster.kvctl_command(&line.split_whitespace().collect::<Vec<_>>())
 }
 
 /// Runs the command without a time limit, and returns its result.

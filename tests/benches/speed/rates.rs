@@ -34,7 +34,10 @@ const LINES: [(&str, &str, &str); 5] = [
 ];
 
 pub(crate) fn run(options: &Options) {
-    let lines = Vec::from_iter(LINES.iter().filter(|(part, ..)| options.has(part)));
+    let lines: Vec<_> = LINES
+        .iter()
+        .filter(|(part, ..)| options.has(part))
+        .collect();
     if lines.is_empty() {
         return;
     }

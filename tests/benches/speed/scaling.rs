@@ -31,7 +31,7 @@ const RESTART_MAX: Duration = Duration::from_secs(600);
 pub(crate) fn run(options: &Options) {
     let parts = [("keys", &BY_KEYS[..]), ("nodes", &BY_NODES)];
     let chosen = parts.into_iter().filter(|(part, _)| options.has(part));
-    let mut sizes = Vec::from_iter(chosen.flat_map(|(_, sizes)| sizes).copied());
+    let mut sizes: Vec<_> = chosen.flat_map(|(_, sizes)| sizes).copied().collect();
     sizes.sort_unstable();
     sizes.dedup();
     if sizes.is_empty() {

@@ -28,7 +28,7 @@ fn every_mutant_is_in_one_part() {
         found.extend(selected.into_iter().map(|mutant| mutant.name));
     }
     found.sort();
-    assert_eq!(found, Vec::from_iter(all.into_iter().map(|it| it.name)));
+    assert_eq!(found, all.into_iter().map(|it| it.name).collect::<Vec<_>>());
 }
 
 /// The package `top` depends on `base`, and that on a library. `other` lies in the folder of `top`.

@@ -138,9 +138,10 @@ pub(crate) fn inspect(file: PathBuf) -> Result<Answer, Fault> {
 }
 
 fn progress_bar(quiet: bool) -> ProgressBar {
-    let target = match io::stderr().is_terminal() && !quiet {
-        true => ProgressDrawTarget::stderr(),
-        false => ProgressDrawTarget::hidden(),
+    let target = if io::stderr().is_terminal() && !quiet {
+        ProgressDrawTarget::stderr()
+    } else {
+        ProgressDrawTarget::hidden()
     };
     let bar = ProgressBar::with_draw_target(None, target);
     let style = ProgressStyle::with_template("saving {bar:30} {percent:>3}%  {msg}  eta {eta}");

@@ -152,9 +152,10 @@ impl List {
             let is_default = self.0.default.as_ref() == Some(name);
             let mark = if is_default { mark.0 } else { mark.1 };
             // The members that kvctl learned are newer than the endpoints, which may all be gone.
-            let addresses = match known.members.is_empty() {
-                true => &known.context.endpoints,
-                false => &known.members,
+            let addresses = if known.members.is_empty() {
+                &known.context.endpoints
+            } else {
+                &known.members
             };
             record([
                 mark.as_bytes(),

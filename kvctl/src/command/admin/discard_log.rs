@@ -44,9 +44,10 @@ pub(crate) async fn discard(
         ordered.for_each(|node| node.state = State::Planned);
     }
     let names: Vec<&str> = nodes.iter().map(|node| &node.name[..]).collect();
-    let what = match dry_run {
-        true => format!("would discard the log of {}", names.join(", ")),
-        false => format!("discarding the log of {}", names.join(", ")),
+    let what = if dry_run {
+        format!("would discard the log of {}", names.join(", "))
+    } else {
+        format!("discarding the log of {}", names.join(", "))
     };
     name_cluster(&client, &session.printer, &what).await?;
     for node in nodes.iter().filter(|node| node.state == State::Ordered) {
@@ -157,9 +158,10 @@ impl Discarded {
             return ExitCode::Unknown;
         }
         let is_well = |node: &Node| matches!(node.state, State::Done | State::Planned);
-        match self.0.iter().all(is_well) {
-            true => ExitCode::Done,
-            false => ExitCode::No,
+        if self.0.iter().all(is_well) {
+            ExitCode::Done
+        } else {
+            ExitCode::No
         }
     }
 }

@@ -65,9 +65,10 @@ async fn show(session: &Session) -> Result<Answer, Fault> {
         .map(ToString::to_string)
         .collect::<Vec<_>>()
         .join(", ");
-    let what = match evidence.has_unasked() {
-        true => "the nodes that could be asked have no leader",
-        false => "there is no leader",
+    let what = if evidence.has_unasked() {
+        "the nodes that could be asked have no leader"
+    } else {
+        "there is no leader"
     };
     Err(Fault::new(ExitCode::No, what)
         .with_kind(ErrorKind::NoLeader)

@@ -254,9 +254,10 @@ async fn join(
     identity: &IdentityArgs,
     args: &NewNodeArgs,
 ) -> Result<Answer, Fault> {
-    let table = match replaces.is_some() || identity.if_not_exists {
-        true => repeated::newest_table(client).await?,
-        false => client.member_list().await?,
+    let table = if replaces.is_some() || identity.if_not_exists {
+        repeated::newest_table(client).await?
+    } else {
+        client.member_list().await?
     };
     if identity.if_not_exists && repeated::have_joined(nodes, replaces.as_ref(), &table)? {
         let why = match replaces.filter(|old| repeated::has_name(&table, old)) {
@@ -351,9 +352,10 @@ struct Changed {
 
 impl View for Changed {
     fn human(&self) -> Vec<u8> {
-        let head = match self.dry_run {
-            true => "Nothing was changed. This would be possible:",
-            false => "Done:",
+        let head = if self.dry_run {
+            "Nothing was changed. This would be possible:"
+        } else {
+            "Done:"
         };
         let mut lines = vec![
             format!("{head} {}", self.done),
@@ -413,13 +415,15 @@ impl List {
             address.address.clone(),
             member.state.as_str().to_owned(),
             member.replaces.clone().unwrap_or_default(),
-            match member.reachable {
-                true => "reachable".to_owned(),
-                false => "unreachable".to_owned(),
+            if member.reachable {
+                "reachable".to_owned()
+            } else {
+                "unreachable".to_owned()
             },
-            match self.is_leader(member) {
-                true => "leader".to_owned(),
-                false => String::new(),
+            if self.is_leader(member) {
+                "leader".to_owned()
+            } else {
+                String::new()
             },
         ]
     }

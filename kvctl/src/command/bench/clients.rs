@@ -61,9 +61,12 @@ impl Clients {
 
     async fn drive(&self, load: &Arc<Load>, show: impl Fn()) {
         let client = |connection| load.clone().client(connection);
-        let tick = || match self.work.stop.is_set() {
-            true => load.end_pace(),
-            false => show(),
+        let tick = || {
+            if self.work.stop.is_set() {
+                load.end_pace()
+            } else {
+                show()
+            }
         };
         self.run(self.work.plan.clients, client, tick).await;
         load.end_pace();

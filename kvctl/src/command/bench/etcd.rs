@@ -196,8 +196,9 @@ pub(super) fn fault(status: &Status) -> Fault {
         return Fault::new(ExitCode::NotAuthorised, format!("not authorised: {why}"))
             .with_help("check --etcd-user and its password");
     }
-    match is_definite(status) {
-        true => Fault::new(ExitCode::Refused, format!("refused: {why}")),
-        false => Fault::etcd_unreachable(format!("the etcd API has failed: {why}")),
+    if is_definite(status) {
+        Fault::new(ExitCode::Refused, format!("refused: {why}"))
+    } else {
+        Fault::etcd_unreachable(format!("the etcd API has failed: {why}"))
     }
 }

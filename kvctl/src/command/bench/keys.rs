@@ -97,10 +97,13 @@ impl Keys {
     pub(super) fn ranges(&self) -> impl ExactSizeIterator<Item = (Bytes, Bytes)> {
         let parts = self.written().div_ceil(KEYS_PER_DELETE).max(1);
         let step = self.count.div_ceil(parts);
-        let bound = move |number: u64| match number < self.count {
-            true => self.key(number, &mut BytesMut::new()),
-            // The colon follows the digits.
-            false => [&self.prefix[..], b":"].concat().into(),
+        let bound = move |number: u64| {
+            if number < self.count {
+                self.key(number, &mut BytesMut::new())
+            } else {
+                // The colon follows the digits.
+                [&self.prefix[..], b":"].concat().into()
+            }
         };
         let parts = 0..self.count.div_ceil(step) as usize;
         parts.map(move |part| (bound(part as u64 * step), bound((part as u64 + 1) * step)))

@@ -49,9 +49,10 @@ pub(super) enum Kind {
 impl Plan {
     pub(super) fn new(args: &BenchArgs, timeout: Duration) -> Result<Plan, Fault> {
         check_bytes_in_flight(args)?;
-        let rounds = match args.etcd.is_empty() {
-            true => 1,
-            false => ROUNDS_OF_COMPARISON,
+        let rounds = if args.etcd.is_empty() {
+            1
+        } else {
+            ROUNDS_OF_COMPARISON
         };
         let letters = (0..args.value_bytes).map(|_| rand::random_range(b'a'..=b'z'));
         Ok(Plan {

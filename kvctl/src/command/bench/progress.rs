@@ -18,9 +18,10 @@ pub(super) struct Progress {
 
 impl Progress {
     pub(super) fn new(title: String, printer: Printer) -> Progress {
-        let bar = match printer.quiet {
-            true => ProgressBar::hidden(),
-            false => ProgressBar::new(STEPS),
+        let bar = if printer.quiet {
+            ProgressBar::hidden()
+        } else {
+            ProgressBar::new(STEPS)
         };
         let style = ProgressStyle::with_template(TEMPLATE).expect("the template is constant");
         let bar = bar.with_style(style).with_prefix(title.clone());

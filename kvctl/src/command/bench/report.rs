@@ -124,9 +124,10 @@ fn row(store: &str, it: &BenchRequests) -> Vec<String> {
 /// What a reader must know to judge the figures of a store.
 fn remarks(store: &BenchStore) -> Vec<String> {
     let (name, percent) = (store.name, store.own_cpu_percent);
-    let per_answer = match store.requests.iter().any(|it| it.answered > 0) {
-        true => format!(", {:.1} us for each answer", store.own_cpu_us_per_request),
-        false => String::new(),
+    let per_answer = if store.requests.iter().any(|it| it.answered > 0) {
+        format!(", {:.1} us for each answer", store.own_cpu_us_per_request)
+    } else {
+        String::new()
     };
     let mut lines = vec![format!(
         "{name}: kvctl itself used {percent:.0}% of a processor{per_answer}."

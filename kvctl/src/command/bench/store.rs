@@ -69,13 +69,12 @@ impl<'a> Store<'a> {
         global: &Global,
         session: &'a Session,
     ) -> Result<Vec<Store<'a>>, Fault> {
-        let cluster = match args.etcd_api.is_empty() {
-            true => Store::new(KVD, Protocol::Native(session), args)?,
-            false => {
-                let access = EtcdAccessArgs::default();
-                let api = Etcd::new("--etcd-api", &args.etcd_api, &access, global)?;
-                Store::new(name_of_api(&api, session).await?, Protocol::Etcd(api), args)?
-            }
+        let cluster = if args.etcd_api.is_empty() {
+            Store::new(KVD, Protocol::Native(session), args)?
+        } else {
+            let access = EtcdAccessArgs::default();
+            let api = Etcd::new("--etcd-api", &args.etcd_api, &access, global)?;
+            Store::new(name_of_api(&api, session).await?, Protocol::Etcd(api), args)?
         };
         if args.etcd.is_empty() {
             return Ok(vec![cluster]);
@@ -266,12 +265,12 @@ impl Failure {
 
     /// The error of a run that has written keys before this failure.
     pub(super) fn end_of_run(self) -> Fault {
-        match self.is_out_of_memory() {
-            true => self
-                .fault()
+        if self.is_out_of_memory() {
+            self.fault()
                 .among_other_writes()
-                .with_own_remedy(room::HELP),
-            false => self.fault().among_other_writes(),
+                .with_own_remedy(room::HELP)
+        } else {
+            self.fault().among_other_writes()
         }
     }
 

@@ -73,7 +73,7 @@ async fn ask_nodes(endpoints: &[String], credentials: &Credentials) -> Result<Cl
         .iter()
         .map(|address| raft_net::ask(address, credentials, INQUIRY, PATIENCE));
     let answers = join_all(questions).await;
-    let mut clusters = BTreeSet::from_iter(answers.iter().flatten().map(|it| it.cluster));
+    let mut clusters: BTreeSet<_> = answers.iter().flatten().map(|it| it.cluster).collect();
     clusters.remove(&ClusterId::NONE);
     if clusters.len() > 1 {
         return Err(Fault::no("the pods belong to several clusters"));

@@ -56,7 +56,7 @@ pub(super) fn inspect(file: &Path) -> Result<(), Fault> {
         // After a loss of all volumes, the newest backup is that of an empty cluster.
         let all = names(dir, "", ENDING).map_err(Fault::usage)?;
         let clusters = all.iter().filter_map(|name| Some(name.rsplit_once('-')?.0));
-        if BTreeSet::from_iter(clusters).len() > 1 {
+        if clusters.collect::<BTreeSet<_>>().len() > 1 {
             let what = "the volume has backups of several clusters, so latest may be the wrong one";
             return Err(
                 refused(Fault::no(what)).with_help("set fromBackup.file to one of the files")

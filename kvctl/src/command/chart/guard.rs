@@ -75,7 +75,9 @@ impl Pods {
     ) -> Option<String> {
         let prefix = format!("{prefix}{}-", self.name);
         let ordinal = |name: &&str| name.strip_prefix(&prefix)?.parse::<u64>().ok();
-        let mut beyond = Vec::from_iter(names.filter(|it| ordinal(it) >= Some(self.replicas)));
+        let mut beyond: Vec<_> = names
+            .filter(|it| ordinal(it) >= Some(self.replicas))
+            .collect();
         beyond.sort_by_key(ordinal);
         (!beyond.is_empty()).then(|| beyond.join(" "))
     }

@@ -105,9 +105,10 @@ impl Kind {
         };
         let host = variable("KUBERNETES_SERVICE_HOST")?;
         let port: u16 = variable("KUBERNETES_SERVICE_PORT")?.parse()?;
-        let authority = match host.contains(':') {
-            true => format!("[{host}]:{port}"),
-            false => format!("{host}:{port}"),
+        let authority = if host.contains(':') {
+            format!("[{host}]:{port}")
+        } else {
+            format!("{host}:{port}")
         };
         let (Kind { group, plural }, namespace) = (self, file("namespace")?);
         let request = Request::builder()
@@ -158,7 +159,7 @@ pub(super) fn new_secret(name: &str, owner: &str, kind: &str, files: &[(&str, &s
         "kind": "Secret",
         "metadata": {"name": name, "labels": {OWNER: owner, MAKER: "kvctl"}},
         "type": kind,
-        "data": Map::from_iter(data),
+        "data": data.collect::<Map<_, _>>(),
     })
 }
 

@@ -48,9 +48,10 @@ async fn compact(
         client.change_history(change).await?;
     }
     said.text.push_str(
-        match matches!(said.facts, Compaction::Once { dropped: 1, .. }) {
-            true => " is dropped",
-            false => " are dropped",
+        if matches!(said.facts, Compaction::Once { dropped: 1, .. }) {
+            " is dropped"
+        } else {
+            " are dropped"
         },
     );
     Ok(Answer::confirmed(said, &session.printer))

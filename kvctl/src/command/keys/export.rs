@@ -156,9 +156,10 @@ fn csv_row(item: &KeyValue) -> Result<Vec<u8>, Fault> {
     let row = csv::row(key, value);
     // CSV has no escapes for the characters that control a terminal.
     let has_control = row.contains(|c: char| c.is_control() && c != '\n');
-    Ok(match has_control && io::stdout().is_terminal() {
-        true => printable(row.as_bytes()).into_bytes(),
-        false => row.into_bytes(),
+    Ok(if has_control && io::stdout().is_terminal() {
+        printable(row.as_bytes()).into_bytes()
+    } else {
+        row.into_bytes()
     })
 }
 

@@ -303,23 +303,24 @@ impl View for Items {
     fn json(&self) -> Value {
         let (revision, local) = (self.answer.result.revision, self.answer.local);
         let items = self.items();
-        match self.fields.values {
-            true => keys::Items {
+        if self.fields.values {
+            keys::Items {
                 items: items
                     .map(|(item, lease)| Item::with_lease(item, lease))
                     .collect(),
                 revision,
                 local,
             }
-            .to_json(),
-            false => keys::Keys {
+            .to_json()
+        } else {
+            keys::Keys {
                 items: items
                     .map(|(item, lease)| Key::with_lease(item, lease))
                     .collect(),
                 revision,
                 local,
             }
-            .to_json(),
+            .to_json()
         }
     }
 

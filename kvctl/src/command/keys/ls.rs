@@ -13,9 +13,10 @@ use crate::fault::Fault;
 
 pub(crate) async fn run(args: LsArgs, session: &Session) -> Result<Answer, Fault> {
     let prefix = args.prefix.map(argument).unwrap_or_default();
-    let range = match prefix.is_empty() {
-        true => KeyRange::All,
-        false => KeyRange::Prefix(prefix.clone()),
+    let range = if prefix.is_empty() {
+        KeyRange::All
+    } else {
+        KeyRange::Prefix(prefix.clone())
     };
     let query = RangeQuery {
         keys_only: true,

@@ -48,9 +48,10 @@ pub(crate) async fn run(args: TxnArgs, session: &Session) -> Result<Answer, Faul
         session.printer.print(&Ran(result))?;
         return Err(cut(step + 1).after_result());
     }
-    let code = match result.succeeded {
-        true => ExitCode::Done,
-        false => ExitCode::No,
+    let code = if result.succeeded {
+        ExitCode::Done
+    } else {
+        ExitCode::No
     };
     Ok(Answer {
         view: Some(Box::new(Ran(result))),
@@ -115,9 +116,10 @@ struct Ran(CommandResult);
 impl View for Ran {
     fn human(&self) -> Vec<u8> {
         let result = &self.0;
-        let which = match result.succeeded {
-            true => "all conditions held",
-            false => "a condition did not hold",
+        let which = if result.succeeded {
+            "all conditions held"
+        } else {
+            "a condition did not hold"
         };
         let mut text = format!("{which}, revision {}\n", result.revision).into_bytes();
         text.extend(self.plain());

@@ -145,10 +145,11 @@ impl Task {
 
     /// Prints a change, or runs the command. Returns whether it was the last one.
     async fn take(&mut self, change: Shown, printer: &Printer) -> Result<bool, Fault> {
-        match self.command.is_empty() {
+        if self.command.is_empty() {
             // Each change is an object of its own, because no end could complete a list.
-            true => printer.print_live(&change).await?,
-            false => self.run_command(&change, printer).await?,
+            printer.print_live(&change).await?;
+        } else {
+            self.run_command(&change, printer).await?;
         }
         if let Some(count) = &mut self.count {
             *count -= 1;
@@ -190,9 +191,10 @@ impl Task {
 
 /// A variable of the environment cannot hold a zero byte, so it is escaped.
 fn without_zero(key: &[u8]) -> Vec<u8> {
-    match key.contains(&0) {
-        true => shown(key).into_bytes(),
-        false => key.to_vec(),
+    if key.contains(&0) {
+        shown(key).into_bytes()
+    } else {
+        key.to_vec()
     }
 }
 

@@ -50,9 +50,10 @@ pub(crate) async fn run(
             if_exists,
             ..
         } => {
-            let revoked = match dry_run {
-                true => preview_revoke(&client, id).await,
-                false => revoke(&client, id, session).await,
+            let revoked = if dry_run {
+                preview_revoke(&client, id).await
+            } else {
+                revoke(&client, id, session).await
             };
             revoked.or_else(|fault| match fault.kind() {
                 ErrorKind::NoSuchLease { .. } if if_exists => {

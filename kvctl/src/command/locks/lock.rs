@@ -82,16 +82,15 @@ async fn lock_and_run(
         }
     };
     let (name, holder) = (&args.name, Bytes::from(this_process()));
-    let lock = match args.no_wait {
-        true => {
-            let tried = client.try_lock_unless(name, holder, args.ttl, give_up);
-            match tried.await {
-                // The code for an unknown outcome would say that the command has run.
-                Err(ClientError::Unknown { .. }) => return Err(no_answer(args)),
-                tried => tried?,
-            }
+    let lock = if args.no_wait {
+        let tried = client.try_lock_unless(name, holder, args.ttl, give_up);
+        match tried.await {
+            // The code for an unknown outcome would say that the command has run.
+            Err(ClientError::Unknown { .. }) => return Err(no_answer(args)),
+            tried => tried?,
         }
-        false => wait(client, name, holder, args.ttl, give_up, session).await?,
+    } else {
+        wait(client, name, holder, args.ttl, give_up, session).await?
     };
     let Some(lock) = lock else {
         let why = match signal {
@@ -170,9 +169,10 @@ async fn not_free(client: &Client, args: &LockArgs, session: &Session) -> Fault 
         Ok(Err(error)) => return error.into(),
     };
     let waited = format_duration(session.options.timeout);
-    let (when, help) = match args.no_wait {
-        true => (String::new(), "without --no-wait, kvctl waits for it"),
-        false => (format!(" within {waited}"), "wait longer with --timeout"),
+    let (when, help) = if args.no_wait {
+        (String::new(), "without --no-wait, kvctl waits for it")
+    } else {
+        (format!(" within {waited}"), "wait longer with --timeout")
     };
     let fault = Fault::new(
         ExitCode::NoQuorum,
@@ -220,10 +220,12 @@ async fn run_locked(
                 break false;
             }
             () = lock.lost_within(notice) => break true,
-            signal = signals.next() => match signal.is_ctrl_c {
+            signal = signals.next() => {
+                if !signal.is_ctrl_c {
+                    break false;
+                }
                 // The command decides when to end.
-                true => job.pass_on_ctrl_c(),
-                false => break false,
+                job.pass_on_ctrl_c();
             }
         }
     };

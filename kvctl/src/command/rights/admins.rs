@@ -34,11 +34,11 @@ pub(super) async fn list(editor: &Editor<'_>) -> Answer {
         );
         [it.kind, &it.name, serial, node, &it.about].map(str::to_owned)
     };
-    let rows = Vec::from_iter(administrators.iter().map(row));
-    let shown = Vec::from_iter(
-        rows.iter()
-            .map(|row| row.iter().map(|it| named(it)).collect()),
-    );
+    let rows: Vec<_> = administrators.iter().map(row).collect();
+    let shown: Vec<_> = rows
+        .iter()
+        .map(|row| row.iter().map(|it| named(it)).collect())
+        .collect();
     let complete = known.note_gaps(&editor.printer);
     let shown = Shown {
         human: columns(&["KIND", "NAME", "SERIAL", "NODES", "WHO"], &shown),
@@ -84,20 +84,21 @@ fn of_cluster(table: &RightsTable, known: &Known) -> Vec<Administrator> {
         .users
         .iter()
         .filter(|(name, _)| has_root(name) && !table.denied.contains_key(*name));
-    let users = users.map(
-        |(name, user)| match table.is_enabled && user.password.is_some() {
-            true => entry(
+    let users = users.map(|(name, user)| {
+        if table.is_enabled && user.password.is_some() {
+            entry(
                 "user",
                 name,
                 "the role root: its password, and each certificate with this name",
-            ),
-            false => entry(
+            )
+        } else {
+            entry(
                 "user",
                 name,
                 "the role root: each certificate with this name",
-            ),
-        },
-    );
+            )
+        }
+    });
     certificates.chain(users).collect()
 }
 

@@ -14,17 +14,18 @@ use crate::fault::Fault;
 use crate::output::Sentence;
 
 pub(super) async fn switch(editor: &Editor<'_>, is_closed: bool) -> Result<Answer, Fault> {
-    let (doing, action, text) = match is_closed {
-        true => (
+    let (doing, action, text) = if is_closed {
+        (
             "closing plain HTTP",
             "Close plain HTTP",
             "plain HTTP without a login serves only probes, status and metrics",
-        ),
-        false => (
+        )
+    } else {
+        (
             "opening plain HTTP",
             "Give all keys to every local user",
             "plain HTTP serves all keys while auth is disabled",
-        ),
+        )
     };
     editor.confirm(doing, action).await?;
     editor.change(RightsChange::PlainHttp { is_closed }).await?;

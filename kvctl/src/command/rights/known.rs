@@ -235,7 +235,7 @@ impl Known {
     /// The changes that tell the table the keys of a name, with room for two more. It revokes the other
     /// certificates by their dates.
     pub(crate) fn notes_of(&self, name: &str, table: &RightsTable) -> Vec<RightsChange> {
-        let mut own = Vec::from_iter(self.all().filter(|it| it.name == name));
+        let mut own: Vec<_> = self.all().filter(|it| it.name == name).collect();
         own.sort_by_key(|it| std::cmp::Reverse((it.is_in_file, it.last_seen_ms)));
         let mut serials = BTreeSet::new();
         let changes = own.into_iter().flat_map(|it| {

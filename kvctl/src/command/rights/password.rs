@@ -24,9 +24,10 @@ pub(super) enum Source {
 
 impl Source {
     pub(super) fn of(password_stdin: bool) -> Source {
-        match password_stdin {
-            true => Source::StandardInput,
-            false => Source::Terminal,
+        if password_stdin {
+            Source::StandardInput
+        } else {
+            Source::Terminal
         }
     }
 }
@@ -59,11 +60,12 @@ fn read_input() -> Result<Vec<u8>, Fault> {
     input.read_to_end(&mut bytes).map_err(unreadable)?;
     let line = bytes.strip_suffix(b"\n").unwrap_or(&bytes);
     let line = line.strip_suffix(b"\r").unwrap_or(line);
-    match line.contains(&b'\n') {
-        true => Err(Fault::usage(
+    if line.contains(&b'\n') {
+        Err(Fault::usage(
             "standard input has several lines, and a password is one",
-        )),
-        false => Ok(line.to_vec()),
+        ))
+    } else {
+        Ok(line.to_vec())
     }
 }
 

@@ -212,9 +212,10 @@ fn show(table: &RightsTable, name: &str) -> Result<Answer, Fault> {
         lines => format!("may:\n{lines}"),
     };
     let users: Vec<String> = facts.users.iter().map(|it| named(it)).collect();
-    let users = match users.is_empty() {
-        true => "It has no user.".to_owned(),
-        false => format!("Users: {}", users.join(", ")),
+    let users = if users.is_empty() {
+        "It has no user.".to_owned()
+    } else {
+        format!("Users: {}", users.join(", "))
     };
     let others = if name == ROOT {
         "Other administrators need no role; kvctl auth admins lists all.\n"

@@ -179,12 +179,11 @@ pub(in crate::command) fn revoked_note(name: &str) -> String {
 
 /// Roles do not limit an administrator's certificate with the same name.
 pub(in crate::command) fn admin_note(known: &Known, name: &str) -> Option<String> {
-    let serials = Vec::from_iter(
-        known
-            .valid()
-            .filter(|it| it.is_admin && it.name == name)
-            .map(|it| it.serial.clone()),
-    );
+    let serials: Vec<_> = known
+        .valid()
+        .filter(|it| it.is_admin && it.name == name)
+        .map(|it| it.serial.clone())
+        .collect();
     let (name, all) = (named(name), listed(&serials));
     (!serials.is_empty()).then(|| format!("warning: {name} also has an administrator's certificate, which may do everything: {all}"))
 }

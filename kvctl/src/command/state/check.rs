@@ -71,9 +71,10 @@ async fn judge(
     let results = check(&client, session).await;
     client.close().await;
     let checked = Checked(results?);
-    Ok(match checked.0.iter().all(|result| result.pass) {
-        true => Answer::done(checked),
-        false => Answer::no(checked),
+    Ok(if checked.0.iter().all(|result| result.pass) {
+        Answer::done(checked)
+    } else {
+        Answer::no(checked)
     })
 }
 
@@ -130,10 +131,7 @@ impl Checking {
     }
 
     fn verdict(&self) -> &'static str {
-        match self.pass {
-            true => "PASS",
-            false => "FAIL",
-        }
+        if self.pass { "PASS" } else { "FAIL" }
     }
 }
 

@@ -76,9 +76,10 @@ impl Checked {
             trust: self.trust.report(),
         };
         let text = self.text;
-        match self.passes {
-            true => Answer::done(Sentence { text, facts }),
-            false => Answer::no(Sentence { text, facts }),
+        if self.passes {
+            Answer::done(Sentence { text, facts })
+        } else {
+            Answer::no(Sentence { text, facts })
         }
     }
 }

@@ -26,9 +26,10 @@ pub(crate) async fn run(args: TopArgs, session: &Session) -> Result<Answer, Faul
     let mut watcher = Watcher::new(session, args, is_screen);
     let (looks, mut arrived) = mpsc::channel(1);
     let task = tokio::spawn(async move { watcher.run(&looks).await });
-    let shown = match is_screen {
-        true => signals.interrupt(on_screen(session, &mut arrived)).await,
-        false => signals.interrupt(in_blocks(session, &mut arrived)).await,
+    let shown = if is_screen {
+        signals.interrupt(on_screen(session, &mut arrived)).await
+    } else {
+        signals.interrupt(in_blocks(session, &mut arrived)).await
     };
     task.abort();
     shown.unwrap_or(Ok(())).map(|()| Answer::printed())

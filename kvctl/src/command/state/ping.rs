@@ -27,9 +27,10 @@ const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
 
 pub(crate) async fn run(args: PingArgs, session: &Session) -> Result<Answer, Fault> {
     let pinged = Pinged(measure(session, &args.nodes, args.count).await?);
-    Ok(match pinged.0.iter().all(Node::has_answered) {
-        true => Answer::done(pinged),
-        false => Answer::no(pinged),
+    Ok(if pinged.0.iter().all(Node::has_answered) {
+        Answer::done(pinged)
+    } else {
+        Answer::no(pinged)
     })
 }
 

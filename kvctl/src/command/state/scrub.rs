@@ -55,10 +55,7 @@ impl Node {
     }
 
     fn verdict(&self) -> &'static str {
-        match self.passes() {
-            true => "PASS",
-            false => "FAIL",
-        }
+        if self.passes() { "PASS" } else { "FAIL" }
     }
 
     fn numbers(&self) -> String {
@@ -86,9 +83,10 @@ struct Scrubbed(Vec<Node>);
 
 impl Scrubbed {
     fn code(&self) -> ExitCode {
-        match self.0.iter().all(Node::passes) {
-            true => ExitCode::Done,
-            false => ExitCode::No,
+        if self.0.iter().all(Node::passes) {
+            ExitCode::Done
+        } else {
+            ExitCode::No
         }
     }
 }

@@ -43,9 +43,10 @@ pub(crate) async fn run(args: StatusArgs, session: &Session) -> Result<Answer, F
     let status = status.only(&name)?;
     let is_reached = status.cluster_status.answers().next().is_some();
     let one = OneNode { name, status };
-    Ok(match is_reached {
-        true => Answer::done(one),
-        false => Answer::no(one),
+    Ok(if is_reached {
+        Answer::done(one)
+    } else {
+        Answer::no(one)
     })
 }
 
@@ -158,17 +159,19 @@ impl Status {
 
     /// The entry of a node in the column `STATE`.
     pub(crate) fn state_word(&self, node: &NodeStatus) -> &'static str {
-        match self.is_halted(&node.name) {
-            true => "halted",
-            false => node.role.as_str(),
+        if self.is_halted(&node.name) {
+            "halted"
+        } else {
+            node.role.as_str()
         }
     }
 
     /// The entry of a node in the column `STORAGE`.
     pub(crate) fn storage_word(&self, node: &NodeStatus) -> &'static str {
-        match node.storage.state == StorageState::Ok && self.is_slow(&node.name) {
-            true => "slow",
-            false => node.storage.state.as_str(),
+        if node.storage.state == StorageState::Ok && self.is_slow(&node.name) {
+            "slow"
+        } else {
+            node.storage.state.as_str()
         }
     }
 

@@ -18,9 +18,10 @@ pub(crate) async fn run(
         .around
         .map_or_else(|| Window::last(args.since), Window::around);
     let story = collect(session, printer, &args.source, window).await?;
-    let story = match args.messages {
-        true => story,
-        false => story.condensed(),
+    let story = if args.messages {
+        story
+    } else {
+        story.condensed()
     };
     if story.shown().next().is_none() {
         printer.note("note: nothing was recorded in this time; --since 1h looks further back");

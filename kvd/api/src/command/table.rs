@@ -165,9 +165,10 @@ impl Command {
             Command::BackupSchedule(_) => keyless(Feature::BACKUP_MEMBERS, Operate),
 
             Command::Members(update) => {
-                let feature = match update.binds() {
-                    true => Feature::BINDING,
-                    false => Feature::MEMBERS,
+                let feature = if update.binds() {
+                    Feature::BINDING
+                } else {
+                    Feature::MEMBERS
                 };
                 keyless(feature, EditMembers)
                     .cluster_only("the table of members is edited by the cluster itself")

@@ -326,6 +326,6 @@ fn new_variant_is_never_encoded_in_a_released_version() {
             (1..=RELEASED_VERSION).any(|version| (0..100).any(|n| decodes(version, *variant, n)))
         };
         let released: Vec<u8> = (0..count + 16).filter(is_released).collect();
-        assert_eq!(released, Vec::from_iter(0..count), "{name}");
+        assert_eq!(released, (0..count).collect::<Vec<_>>(), "{name}");
     }
 }

@@ -36,8 +36,9 @@ where
     DEPTH.set(depth);
     let list = list?;
     PARTS.set(PARTS.get() + list.len());
-    match PARTS.get() <= LONG_PARTS_MAX {
-        true => Ok(list),
-        false => Err(D::Error::custom("the transaction has too many parts")),
+    if PARTS.get() <= LONG_PARTS_MAX {
+        Ok(list)
+    } else {
+        Err(D::Error::custom("the transaction has too many parts"))
     }
 }

@@ -272,10 +272,13 @@ impl fmt::Display for RightsChange {
             Change::RevokeKey { id, .. } => write!(f, "revoke key {id:016x}"),
             Change::PlainHttp { is_closed: true } => f.write_str("close plain HTTP"),
             Change::PlainHttp { is_closed: false } => f.write_str("open plain HTTP"),
-            Change::NoteTrust(change) => match change.trusted {
-                true => f.write_str("note that a CA is trusted"),
-                false => f.write_str("note that a CA is retired"),
-            },
+            Change::NoteTrust(change) => {
+                if change.trusted {
+                    f.write_str("note that a CA is trusted")
+                } else {
+                    f.write_str("note that a CA is retired")
+                }
+            }
             Change::ForgetIssued { serial } => write!(f, "forget the certificate {serial:?}"),
             Change::ForgetTrust => f.write_str("forget the changes of the CAs"),
             Change::OpenJoinToken { member, ttl_ms } => {

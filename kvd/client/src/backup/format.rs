@@ -163,9 +163,10 @@ impl Front {
         let zeros = self.filling(offset);
         let mut placed = bytes.iter().zip(first..);
         let is_filled = placed.all(|(byte, at)| *byte == 0 || !zeros.contains(&at));
-        match is_filled && self.fed <= zeros.end + CHECKSUM_BYTES {
-            true => Ok(()),
-            false => Err(self.snapshot_error(SnapshotError::TrailingBytes { offset })),
+        if is_filled && self.fed <= zeros.end + CHECKSUM_BYTES {
+            Ok(())
+        } else {
+            Err(self.snapshot_error(SnapshotError::TrailingBytes { offset }))
         }
     }
 

@@ -116,9 +116,10 @@ impl Dial for Detour {
 
     /// The closed port of any other node must not end the search for a way around it.
     fn refused(&self, target: Target) -> Pending<()> {
-        match self.routes.has_answered(&target) {
-            true => self.network.refused(target),
-            false => Box::pin(std::future::pending()),
+        if self.routes.has_answered(&target) {
+            self.network.refused(target)
+        } else {
+            Box::pin(std::future::pending())
         }
     }
 

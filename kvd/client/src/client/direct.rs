@@ -98,9 +98,10 @@ impl Client {
 }
 
 pub(super) fn done(response: Response) -> Result<(), NodeError> {
-    match response == Response::Done {
-        true => Ok(()),
-        false => Err(refused(response)),
+    if response == Response::Done {
+        Ok(())
+    } else {
+        Err(refused(response))
     }
 }
 

@@ -310,9 +310,10 @@ impl Engine {
         let mut unknown = Vec::new();
         for frame in frames {
             // An older node would close the stream, or call the request malformed.
-            match connected.link.protocol >= frame.body.row().protocol {
-                true => connected.link.send(frame),
-                false => unknown.push(frame.id),
+            if connected.link.protocol >= frame.body.row().protocol {
+                connected.link.send(frame)
+            } else {
+                unknown.push(frame.id)
             }
         }
         if now >= connected.members_asked + MEMBERS_EVERY {
@@ -560,9 +561,10 @@ impl Engine {
     /// If no node answers in time, the link or this machine may be slow. Attempts that are all cut
     /// short would only add to the load, so they get as long as a node waits for them.
     fn dial_patience(&self) -> Duration {
-        let least = match self.addresses.is_silent() {
-            true => raft_net::limits::HANDSHAKE_TIMEOUT,
-            false => DIAL_MAX,
+        let least = if self.addresses.is_silent() {
+            raft_net::limits::HANDSHAKE_TIMEOUT
+        } else {
+            DIAL_MAX
         };
         least.max(self.head_start())
     }

@@ -79,9 +79,10 @@ fn contact(node: &NodeReport, told: &Concerns) -> Contact {
         }
         Err(found) => {
             let why = format!("{found}; the log of kvd on that machine says why");
-            match is_unasked(node) {
-                true => Contact::Unasked(why),
-                false => Contact::Silent(why),
+            if is_unasked(node) {
+                Contact::Unasked(why)
+            } else {
+                Contact::Silent(why)
             }
         }
     }

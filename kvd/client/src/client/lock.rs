@@ -310,8 +310,11 @@ fn has_left_and_come(
     earlier: &[(Participant, KeyValue)],
     later: &[(Participant, KeyValue)],
 ) -> bool {
-    let [earlier, later] = [earlier, later]
-        .map(|all| BTreeSet::from_iter(all.iter().map(|(it, _)| (&it.key, it.fence))));
+    let [earlier, later] = [earlier, later].map(|all| {
+        all.iter()
+            .map(|(it, _)| (&it.key, it.fence))
+            .collect::<BTreeSet<_>>()
+    });
     !earlier.is_subset(&later) && !later.is_subset(&earlier)
 }
 

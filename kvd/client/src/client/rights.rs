@@ -146,12 +146,13 @@ impl Client {
     /// # Errors
     /// As for [`Client::write`]. [`ClientError::NotAuthorised`] names the right that is missing.
     pub async fn check_rights(&self, range: KeyRange, level: Level) -> Result<(), ClientError> {
-        let step = match level.writes() {
-            true => Op::Delete {
+        let step = if level.writes() {
+            Op::Delete {
                 range,
                 want_previous: level.reads(),
-            },
-            false => Op::Range(RangeQuery::new(range)),
+            }
+        } else {
+            Op::Range(RangeQuery::new(range))
         };
         // Without a comparison this branch never runs, but it needs its rights.
         let probe = Txn {

@@ -45,9 +45,12 @@ impl Routes {
     pub(super) fn note_failure(&self, target: &Target, found: &Reachability) {
         let runs =
             matches!(found, Reachability::NoWay { why, .. } if Phrase::TooManyTunnels.matches(why));
-        self.0.send_modify(|it| match runs {
-            true => _ = it.obstacles.insert(target.address.clone(), found.clone()),
-            false => _ = it.obstacles.remove(&target.address),
+        self.0.send_modify(|it| {
+            if runs {
+                it.obstacles.insert(target.address.clone(), found.clone());
+            } else {
+                it.obstacles.remove(&target.address);
+            }
         });
     }
 

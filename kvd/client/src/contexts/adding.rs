@@ -59,11 +59,12 @@ fn insert(contexts: &mut Contexts, name: &str, context: Context) -> Result<bool,
 }
 
 fn check_free(contexts: &Contexts, name: &str) -> Result<(), ContextError> {
-    match contexts.contexts.contains_key(name) {
-        true => Err(ContextError::Taken {
+    if contexts.contexts.contains_key(name) {
+        Err(ContextError::Taken {
             name: name.to_owned(),
-        }),
-        false => Ok(()),
+        })
+    } else {
+        Ok(())
     }
 }
 

@@ -29,9 +29,12 @@ pub fn text(value: &Value) -> String {
     if ![0x7f, 0xc2].iter().any(|it| text.as_bytes().contains(it)) {
         return text;
     }
-    let escaped = text.chars().map(|c| match is_control(c) {
-        true => format!("\\u{:04x}", u32::from(c)),
-        false => c.to_string(),
+    let escaped = text.chars().map(|c| {
+        if is_control(c) {
+            format!("\\u{:04x}", u32::from(c))
+        } else {
+            c.to_string()
+        }
     });
     escaped.collect()
 }
@@ -53,9 +56,12 @@ pub fn value_bytes(value: &Value) -> Result<Vec<u8>, String> {
     let encoded = value.get("b64").and_then(Value::as_str);
     encoded
         .and_then(|text| BASE64.decode(text).ok())
-        .ok_or_else(|| match value.is_number() || value.is_boolean() {
-            true => format!("expected a string: write \"{value}\""),
-            false => "expected a string or {\"b64\": \"...\"}".to_owned(),
+        .ok_or_else(|| {
+            if value.is_number() || value.is_boolean() {
+                format!("expected a string: write \"{value}\"")
+            } else {
+                "expected a string or {\"b64\": \"...\"}".to_owned()
+            }
         })
 }
 
@@ -69,9 +75,12 @@ pub fn fields(value: &Value) -> Vec<(String, Vec<u8>)> {
 }
 
 fn collect_fields(name: String, value: &Value, fields: &mut Vec<(String, Vec<u8>)>) {
-    let inner = |part: &dyn std::fmt::Display| match name.is_empty() {
-        true => part.to_string(),
-        false => format!("{name}.{part}"),
+    let inner = |part: &dyn std::fmt::Display| {
+        if name.is_empty() {
+            part.to_string()
+        } else {
+            format!("{name}.{part}")
+        }
     };
     match value {
         Value::Object(_) if is_base64(value) => {

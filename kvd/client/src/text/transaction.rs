@@ -58,9 +58,10 @@ pub fn parse(text: &[u8]) -> Result<Transaction, ParseError> {
                 is_otherwise = true;
             } else {
                 let step = step(verb, rest).map_err(at)?;
-                match is_otherwise {
-                    false => transaction.then.push(step),
-                    true => transaction.otherwise.push(step),
+                if !is_otherwise {
+                    transaction.then.push(step)
+                } else {
+                    transaction.otherwise.push(step)
                 }
             }
         }

@@ -19,9 +19,10 @@ pub fn split(line: &str) -> Result<Vec<String>, String> {
 #[must_use]
 pub fn for_shell(text: &str) -> String {
     let is_plain = |it: char| it.is_alphanumeric() || "/._-:,".contains(it);
-    match text.chars().all(is_plain) {
-        true => text.to_owned(),
-        false => format!("'{}'", text.replace('\'', r"'\''")),
+    if text.chars().all(is_plain) {
+        text.to_owned()
+    } else {
+        format!("'{}'", text.replace('\'', r"'\''"))
     }
 }
 

@@ -13,11 +13,11 @@ const REPEAT_TICKS: u64 = 250 / TICK_MS;
 
 impl Replica {
     pub(super) fn announce_machines(&mut self, peer: NodeId) {
-        let own = Vec::from_iter(
-            self.store
-                .machine_programs()
-                .map(|(name, version)| (name.to_owned(), version)),
-        );
+        let own: Vec<_> = self
+            .store
+            .machine_programs()
+            .map(|(name, version)| (name.to_owned(), version))
+            .collect();
         if !own.is_empty() {
             self.send(peer, PeerMessage::Machines(own));
         }
@@ -27,7 +27,7 @@ impl Replica {
     pub(super) fn repeat_machines(&mut self) {
         let is_unused = |(name, version)| version > self.store.machine_version(name);
         if self.now.0.is_multiple_of(REPEAT_TICKS) && self.store.machine_programs().any(is_unused) {
-            for peer in Vec::from_iter(self.links.iter().copied()) {
+            for peer in self.links.iter().copied().collect::<Vec<_>>() {
                 self.announce_machines(peer);
             }
         }
@@ -49,13 +49,13 @@ impl Replica {
                 .flatten()
                 .any(|(it, known)| suffices((it, *known))),
         };
-        let lacking = Vec::from_iter(
-            self.node
-                .configuration()
-                .members()
-                .into_iter()
-                .filter(lacks),
-        );
+        let lacking: Vec<_> = self
+            .node
+            .configuration()
+            .members()
+            .into_iter()
+            .filter(lacks)
+            .collect();
         if lacking.is_empty() {
             return Ok(());
         }

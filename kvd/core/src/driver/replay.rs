@@ -32,9 +32,10 @@ impl Replica {
 
     /// Stops waiting for entries that a leader has cut off, or that none has committed in time.
     pub(super) fn bound_replay(&mut self) {
-        let bound = match self.uptime() < LEADER_AWAITED_UNTIL {
-            true => self.node.storage().last_index(),
-            false => self.node.commit_index(),
+        let bound = if self.uptime() < LEADER_AWAITED_UNTIL {
+            self.node.storage().last_index()
+        } else {
+            self.node.commit_index()
         };
         self.replay_end = self.replay_end.min(bound);
     }

@@ -147,7 +147,7 @@ impl Driver {
 
     /// Whether the cluster serves, as this node sees it, with any warnings.
     pub(super) fn health(&self) -> Response {
-        let mut reasons = Vec::from_iter(self.troubles().into_iter().map(|(_, why)| why));
+        let mut reasons: Vec<_> = self.troubles().into_iter().map(|(_, why)| why).collect();
         reasons.extend(standstill::hanging_disk(&self.replica));
         reasons.extend(self.drained());
         let healthy = reasons.is_empty();

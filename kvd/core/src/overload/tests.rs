@@ -69,7 +69,7 @@ fn turns_of_writers(used_bytes: u64, is_saving: bool) -> Vec<u64> {
 fn crowd_above_the_critical_mark_leaves_turns_to_writers() {
     let (critical, most) = (BUDGET.critical_bytes() + 1, BUDGET.fragmented_bytes_max());
     let turn = |start| start..start + TURN_TICKS;
-    let turns = Vec::from_iter(turn(IN_VAIN_TICKS).chain(turn(2 * IN_VAIN_TICKS)));
+    let turns: Vec<_> = turn(IN_VAIN_TICKS).chain(turn(2 * IN_VAIN_TICKS)).collect();
     assert_eq!(turns_of_writers(critical, false), turns);
     assert_eq!(turns_of_writers(most, false), turns);
     assert!(turns_of_writers(most + 1, false).is_empty());

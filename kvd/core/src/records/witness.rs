@@ -187,9 +187,10 @@ impl Witness {
     /// For how long this leader has not heard a member.
     fn silence(&self, own: NodeId, member: NodeId) -> u64 {
         let heard_us = self.heard_us.get(&member).copied().unwrap_or(0);
-        match member == own {
-            true => 0,
-            false => self.now_us - heard_us.max(self.since_us).max(self.woke_us),
+        if member == own {
+            0
+        } else {
+            self.now_us - heard_us.max(self.since_us).max(self.woke_us)
         }
     }
 }

@@ -158,9 +158,10 @@ impl<F: Fs> LogWorker<F> {
     /// As for [`work`](LogWorker::work).
     pub fn work_in_reserve(&mut self) -> Result<LogReport, WalError> {
         self.wal.use_reserve(true);
-        let prepared = match self.persists.is_empty() {
-            true => self.wal.prepare_spare(),
-            false => Ok(()),
+        let prepared = if self.persists.is_empty() {
+            self.wal.prepare_spare()
+        } else {
+            Ok(())
         };
         let report = match prepared {
             // The report shows that nothing was prepared.

@@ -124,9 +124,10 @@ impl fmt::Display for Findings {
             last_index,
             ..
         } = &self.log;
-        match first_index <= last_index {
-            true => write!(f, "entries {first_index}..={last_index}, term {term}")?,
-            false => write!(f, "no entries, term {term}")?,
+        if first_index <= last_index {
+            write!(f, "entries {first_index}..={last_index}, term {term}")?
+        } else {
+            write!(f, "no entries, term {term}")?
         }
         if let Tail::TornDropped {
             segment,
@@ -248,9 +249,10 @@ fn load_and_scan<F: Fs>(
     log: &Opened,
     options: &RecoverOptions,
 ) -> Result<(Loaded, Option<Scanned>), RecoverError> {
-    let expected = match wal.size_bytes() >= SCAN_BESIDE_FROM_BYTES && log.faulty.is_empty() {
-        true => snapshots.newest()?,
-        false => None,
+    let expected = if wal.size_bytes() >= SCAN_BESIDE_FROM_BYTES && log.faulty.is_empty() {
+        snapshots.newest()?
+    } else {
+        None
     };
     let expected = expected.filter(|id| fit(wal, log.commit, *id) == Fit::Held);
     std::thread::scope(|scope| {

@@ -287,9 +287,10 @@ impl<F: Fs> SnapshotDir<F> {
             cluster: self.options.cluster,
             cluster_version: CLUSTER_VERSION,
         };
-        let reserve_bytes = match may_use_reserve {
-            true => self.reserve_to_make_room(view, &context)?,
-            false => self.options.reserve_bytes,
+        let reserve_bytes = if may_use_reserve {
+            self.reserve_to_make_room(view, &context)?
+        } else {
+            self.options.reserve_bytes
         };
         let mut draft = Draft::begin(self, reserve_bytes)?;
         for block in SnapshotWriter::new(view.clone(), context) {

@@ -18,7 +18,7 @@ fn large_put() -> Write {
 fn writes_beyond_the_room_on_the_link_wait_in_order_and_expire_without_effect() {
     let mut world = roomy();
     world.hold(2, 1);
-    let mut writes = Vec::from_iter((0..6).map(|_| world.write(2, large_put())));
+    let mut writes: Vec<_> = (0..6).map(|_| world.write(2, large_put())).collect();
     let hasty = world.write(2, Write::bare(put("hasty", "")).within(1));
     writes.push(world.write(2, Write::bare(put("k", "last"))));
     world.settle();

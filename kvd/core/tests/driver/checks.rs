@@ -136,7 +136,7 @@ fn leader_checks_what_is_forwarded() {
         let mut world = small();
         world.hold(1, 2);
         forward(&mut world, 2, 1, write);
-        let [reply] = &Vec::from_iter(world.wire.drain(..))[..] else {
+        let [reply] = &world.wire.drain(..).collect::<Vec<_>>()[..] else {
             panic!("not one reply");
         };
         let PeerMessage::ForwardReply {

@@ -102,7 +102,7 @@ pub fn restarted_with_mark(
     let mut initial = founded_by(count);
     (initial.hard_state, initial.commit) = (disk.restart(), disk.synced());
     let mut log = LogCache::new(initial, EntryId::default(), None, u64::MAX);
-    log.append(&Vec::from_iter(disk.entries.values().cloned()));
+    log.append(&disk.entries.values().cloned().collect::<Vec<_>>());
     start(id, options(id, count), log, disk, empty_store(), mark)
 }
 

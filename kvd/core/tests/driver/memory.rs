@@ -53,7 +53,9 @@ fn large_put(number: usize) -> Op {
 /// Sends the puts of these keys to a node at once, and returns how many were written. All others
 /// must be refused for want of memory.
 fn put_all(world: &mut World, id: u64, keys: std::ops::Range<usize>) -> usize {
-    let writes = Vec::from_iter(keys.map(|key| world.write(id, Write::bare(large_put(key)))));
+    let writes: Vec<_> = keys
+        .map(|key| world.write(id, Write::bare(large_put(key))))
+        .collect();
     world.settle();
     let is_written = |write: &&u64| match world.answer(**write) {
         Some(Response::Written { .. }) => true,
@@ -334,7 +336,9 @@ fn writes_that_are_not_applied_yet_count_against_the_quota() {
     let mut world = cluster();
     let quota = 5 * VALUE_BYTES as u64;
     world.handle(1, Note::Quota(quota).into());
-    let writes = Vec::from_iter((0..20).map(|key| world.write(2, Write::bare(large_put(key)))));
+    let writes: Vec<_> = (0..20)
+        .map(|key| world.write(2, Write::bare(large_put(key))))
+        .collect();
     world.settle();
     assert_eq!(world.node(1).driver.store().key_count(), 5);
     assert_eq!(world.refusal(writes[5]), &Limit::Quota.overloaded(quota));

@@ -72,6 +72,6 @@ fn restarted_node_reports_no_table_that_its_log_has_replaced() {
     node.told.clear();
     world.run(ET);
     let told = world.node(2).told.iter();
-    let addresses = Vec::from_iter(told.map(|(members, _)| &members[2].address));
+    let addresses: Vec<_> = told.map(|(members, _)| &members[2].address).collect();
     assert_eq!(addresses, ["n3:3"]);
 }

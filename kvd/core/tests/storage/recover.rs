@@ -423,7 +423,7 @@ fn large_log_is_scanned_from_the_snapshot_that_was_loaded() {
         let changes = recovered.cache.initial_state().configurations;
         (
             shape(&recovered),
-            Vec::from_iter(changes.iter().map(|it| it.0.0)),
+            changes.iter().map(|it| it.0.0).collect::<Vec<_>>(),
         )
     };
 

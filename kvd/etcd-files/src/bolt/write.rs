@@ -64,9 +64,10 @@ impl<'a> Writer<'a> {
         while let Some(level) = levels.get_mut(height) {
             let (key, page) = self.node(height, 0, std::mem::take(&mut level.rows))?;
             height += 1;
-            match height < levels.len() {
-                true => self.push(&mut levels, height, (key, page))?,
-                false => bucket[..page.len()].copy_from_slice(&page),
+            if height < levels.len() {
+                self.push(&mut levels, height, (key, page))?
+            } else {
+                bucket[..page.len()].copy_from_slice(&page)
             }
         }
         self.buckets.push((name.into(), bucket));

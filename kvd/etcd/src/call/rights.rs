@@ -46,9 +46,10 @@ impl Call {
             return Err(refusals::needs_certificate());
         }
         self.admit()?;
-        match store.allows(who, access) {
-            true => Ok(()),
-            false => Err(self.refusal(store, access).into()),
+        if store.allows(who, access) {
+            Ok(())
+        } else {
+            Err(self.refusal(store, access).into())
         }
     }
 
@@ -97,9 +98,10 @@ impl Call {
         }
         // Only a denial or an ended password takes the status away.
         let has_status = store.allows(who, Access::new(Operation::Status, None));
-        match !has_status && store.admit(who).is_ok() {
-            true => Error::InvalidAuthToken,
-            false => Error::PermissionDenied,
+        if !has_status && store.admit(who).is_ok() {
+            Error::InvalidAuthToken
+        } else {
+            Error::PermissionDenied
         }
     }
 }

@@ -184,7 +184,11 @@ mod tests {
         let (mut io, mut far, _account) = connect(1_000);
         let full = FULL_FRAME_BYTES;
         let sizes = [full, 9, full, full, full, 5, 2 * BATCH_BYTES, 1, full];
-        let writes = Vec::from_iter(sizes.iter().zip(0..).map(|(size, byte)| vec![byte; *size]));
+        let writes = sizes
+            .iter()
+            .zip(0..)
+            .map(|(size, byte)| vec![byte; *size])
+            .collect::<Vec<_>>();
         let send = async {
             for write in &writes {
                 io.write_all(write).await.unwrap();

@@ -157,9 +157,10 @@ async fn free_address(call: &Call, urls: &[String], owner: Option<u64>) -> Resul
     call.view(false).await?;
     let has_it =
         |line: &MemberLine| line.address.address == address && Some(line.address.id) != owner;
-    match table(call).await?.iter().any(has_it) {
-        true => Err(Error::PeerUrlExists.into()),
-        false => Ok(address),
+    if table(call).await?.iter().any(has_it) {
+        Err(Error::PeerUrlExists.into())
+    } else {
+        Ok(address)
     }
 }
 
@@ -205,9 +206,10 @@ async fn members(call: &Call, is_local: bool) -> Result<Vec<Member>, Status> {
         Member {
             id,
             name: if has_started { name } else { String::new() },
-            peer_urls: match call.user.is_stranger() {
-                true => Vec::new(),
-                false => vec![format!("https://{address}")],
+            peer_urls: if call.user.is_stranger() {
+                Vec::new()
+            } else {
+                vec![format!("https://{address}")]
             },
             client_urls: url.into_iter().map(str::to_owned).collect(),
             is_learner,

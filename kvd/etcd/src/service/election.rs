@@ -38,9 +38,10 @@ pub(crate) async fn proclaim(call: &Call, request: ProclaimRequest) -> Result<An
     }
     let put = queue::put(&leader.key, request.value, leader.lease);
     let result = queue::run_if(call, is_own(&leader), put).await?;
-    match result.succeeded {
-        true => Ok(call.done(result.revision)),
-        false => Err(Error::ElectionNotLeader.into()),
+    if result.succeeded {
+        Ok(call.done(result.revision))
+    } else {
+        Err(Error::ElectionNotLeader.into())
     }
 }
 
@@ -61,9 +62,10 @@ fn is_own(leader: &LeaderKey) -> Vec<Comparison> {
 
 fn check(leader: Option<LeaderKey>) -> Result<LeaderKey, Error> {
     let leader = leader.ok_or(Error::ElectionLeaderMissing)?;
-    match leader.key.is_empty() {
-        true => Err(Error::EmptyKey),
-        false => Ok(leader),
+    if leader.key.is_empty() {
+        Err(Error::EmptyKey)
+    } else {
+        Ok(leader)
     }
 }
 

@@ -70,9 +70,10 @@ pub(crate) async fn delete(call: &Call, request: DeleteRangeRequest) -> Result<A
 
 pub(crate) async fn txn(call: &Call, request: TxnRequest) -> Result<Answer, Status> {
     let txn = translate::txn(&request, call.shared.node.txn_ops_max())?;
-    let outcome = match txn.writes() {
-        true => write(call, txn, request.encoded_len()).await?,
-        false => read(call, txn, translate::is_serializable(&request)).await?,
+    let outcome = if txn.writes() {
+        write(call, txn, request.encoded_len()).await?
+    } else {
+        read(call, txn, translate::is_serializable(&request)).await?
     };
     Report::new(call, outcome).txn(&request, true).await
 }
@@ -109,16 +110,16 @@ async fn write(call: &Call, txn: NestedTxn, bytes: usize) -> Result<Outcome, Sta
     }
     call.check_alarms(txn.actions().any(|it| matches!(it, Action::Put { .. })))?;
     let needs_view = txn.actions().any(reveals_keys);
-    let result = match is_wide(&txn) {
-        true => Box::pin(propose_wide(call, txn)).await?,
-        false => call.propose(&txn.into()).await?,
+    let result = if is_wide(&txn) {
+        Box::pin(propose_wide(call, txn)).await?
+    } else {
+        call.propose(&txn.into()).await?
     };
-    let view = match needs_view {
-        true => Some(call.view_with(result.revision).await?),
-        false => {
-            call.catch_up(result.revision).await;
-            None
-        }
+    let view = if needs_view {
+        Some(call.view_with(result.revision).await?)
+    } else {
+        call.catch_up(result.revision).await;
+        None
     };
     outcome(result, view)
 }

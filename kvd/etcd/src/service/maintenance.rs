@@ -41,9 +41,10 @@ pub(crate) async fn alarm(call: &Call, request: AlarmRequest) -> Result<Answer, 
 
 /// A node that has diverged has no view, but still reports that.
 async fn list_alarms(call: &Call, named: &AlarmMember) -> Result<Vec<AlarmMember>, Status> {
-    let view = match call.shared.node.standing().has_diverged {
-        true => None,
-        false => Some(call.view(false).await?),
+    let view = if call.shared.node.standing().has_diverged {
+        None
+    } else {
+        Some(call.view(false).await?)
     };
     let mut alarms = all_alarms(call, view.as_deref());
     // `etcdctl endpoint health` makes a read, which needs no disk, and takes an empty list for health.
@@ -148,7 +149,7 @@ pub(crate) async fn status(call: &Call, _: Empty) -> Result<Answer, Status> {
     let is_held = view
         .iter()
         .any(|it| it.store.holds_learner(standing.member));
-    let mut errors = Vec::from_iter(no_leader.into_iter().chain(alarms));
+    let mut errors: Vec<_> = no_leader.into_iter().chain(alarms).collect();
     let (size, quota) = match call.ask(Request::Memory).await {
         Response::Memory(memory) => {
             errors.extend(shortages(&standing, &memory));

@@ -246,9 +246,10 @@ impl Stream<'_> {
             return Err("mvcc: watcher range is empty".to_owned());
         }
         if create.watch_id != 0 {
-            return match self.ids.contains_key(&create.watch_id) {
-                true => Err("mvcc: duplicate watch ID provided on the WatchStream".to_owned()),
-                false => Ok(create.watch_id),
+            return if self.ids.contains_key(&create.watch_id) {
+                Err("mvcc: duplicate watch ID provided on the WatchStream".to_owned())
+            } else {
+                Ok(create.watch_id)
             };
         }
         while self.ids.contains_key(&self.next_name) {

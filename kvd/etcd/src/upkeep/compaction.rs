@@ -85,7 +85,7 @@ mod tests {
     fn whole_retention_is_kept() {
         let mut plan = Plan::new(Retention::Period(Duration::from_secs(60)));
         assert_eq!(plan.pause, Duration::from_secs(6));
-        let oldest = Vec::from_iter((1..=12).map(|it| plan.oldest_kept(it * 100)));
+        let oldest: Vec<_> = (1..=12).map(|it| plan.oldest_kept(it * 100)).collect();
         assert_eq!(oldest, [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 100, 200]);
 
         let mut plan = Plan::new(Retention::Revisions(1_000));

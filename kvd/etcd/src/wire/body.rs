@@ -133,9 +133,10 @@ impl http_body::Body for Body {
     }
 
     fn size_hint(&self) -> SizeHint {
-        match self.source.is_none() && self.trailers.is_none() {
-            true => SizeHint::with_exact(self.data.as_ref().map_or(0, Bytes::len) as u64),
-            false => SizeHint::new(),
+        if self.source.is_none() && self.trailers.is_none() {
+            SizeHint::with_exact(self.data.as_ref().map_or(0, Bytes::len) as u64)
+        } else {
+            SizeHint::new()
         }
     }
 }

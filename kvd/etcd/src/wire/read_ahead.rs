@@ -81,7 +81,7 @@ async fn read(
                 None => has_more = false,
             },
             Ok(place) = portions.reserve(), if !buffer.is_empty() => {
-                let portion = Vec::from_iter(buffer.drain(..buffer.len().min(PORTION_BYTES)));
+                let portion: Vec<_> = buffer.drain(..buffer.len().min(PORTION_BYTES)).collect();
                 let portion = holder.charge(Kind::Request, portion.len()).attach(portion);
                 place.send(Ok(Box::new(portion)));
                 if buffer.is_empty() {

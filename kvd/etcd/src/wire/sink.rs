@@ -84,9 +84,10 @@ impl Sink {
         if self.reserved.is_none() {
             drop(self.pieces.reserve().await.map_err(|_| gone())?);
             // A batch must not wait for the room that only its own end can make.
-            self.reserved = Some(match self.batch.bytes() >= bytes {
-                true => self.holder.charge(Kind::Answer, bytes),
-                false => self.holder.reserve(bytes).await,
+            self.reserved = Some(if self.batch.bytes() >= bytes {
+                self.holder.charge(Kind::Answer, bytes)
+            } else {
+                self.holder.reserve(bytes).await
             });
         }
         if let Some(reserved) = &mut self.reserved {

@@ -27,9 +27,10 @@ impl Windows {
         let wanted = node.window_bytes_max();
         Windows {
             call_bytes: wanted.clamp(CALL_BYTES_MIN, CALL_BYTES_MAX),
-            connection_bytes: match is_known {
-                true => KNOWN_CONNECTION_BYTES,
-                false => OTHER_CONNECTION_BYTES,
+            connection_bytes: if is_known {
+                KNOWN_CONNECTION_BYTES
+            } else {
+                OTHER_CONNECTION_BYTES
             },
         }
     }

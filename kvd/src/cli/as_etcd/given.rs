@@ -100,7 +100,7 @@ impl Given {
         } else {
             variable
         };
-        let by_flags = Vec::from_iter(self.values.keys().copied());
+        let by_flags: Vec<_> = self.values.keys().copied().collect();
         for (flag, name) in flags::variables() {
             let Some(text) = read(&name)? else { continue };
             // A line for several releases of etcd has a variable and its experimental twin.
@@ -174,11 +174,11 @@ impl Given {
 
     pub(super) fn check_refused(&self) -> Result<(), Failure> {
         for flag in flags::all().filter(|it| it.treatment == Treatment::Refused) {
-            let is_used = match flag.is_switch {
-                true => self.is_on(flag.name)?,
-                false => self
-                    .text(flag.name)
-                    .is_some_and(|it| !matches!(it, "off" | "false")),
+            let is_used = if flag.is_switch {
+                self.is_on(flag.name)?
+            } else {
+                self.text(flag.name)
+                    .is_some_and(|it| !matches!(it, "off" | "false"))
             };
             if is_used {
                 return Err(self
@@ -215,8 +215,9 @@ impl Given {
             .map(|flag| format!("{} differs. {}", self.origin(flag.name), flag.note));
         let warnings = self.warnings.borrow().clone();
         let notes = self.ignored().chain(different).chain(warnings);
-        let lines =
-            String::from_iter(notes.map(|note| format!("  - {}\n", printable(note.as_bytes()))));
+        let lines: String = notes
+            .map(|note| format!("  - {}\n", printable(note.as_bytes())))
+            .collect();
         if lines.is_empty() {
             return lines;
         }

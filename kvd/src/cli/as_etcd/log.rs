@@ -62,7 +62,7 @@ fn open(name: &str) -> Result<Box<dyn Write + Send>, Failure> {
 impl Write for Outputs {
     /// An output that fails does not keep a line from the others.
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let results = Vec::from_iter(self.0.iter_mut().map(|it| it.write_all(line)));
+        let results: Vec<_> = self.0.iter_mut().map(|it| it.write_all(line)).collect();
         io::Result::from_iter(results).map(|()| line.len())
     }
 

@@ -179,7 +179,13 @@ pub(super) fn node_name(given: &str) -> String {
             '-'
         }
     };
-    match String::from_iter(given.chars().take(NAME_BYTES_MAX).map(letter)).trim_matches('-') {
+    match given
+        .chars()
+        .take(NAME_BYTES_MAX)
+        .map(letter)
+        .collect::<String>()
+        .trim_matches('-')
+    {
         "" => "default".to_owned(),
         name => name.to_owned(),
     }

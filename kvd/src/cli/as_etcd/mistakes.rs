@@ -65,7 +65,7 @@ fn warn_if_alone(given: &Given, survey: &Survey) {
     let entries = given.list(LIST);
     let names = entries.iter().filter_map(|entry| entry.split('=').next());
     let is_alone = survey.owner().is_some_and(|owner| owner.members.len() == 1);
-    if is_alone && survey.has_data() && BTreeSet::from_iter(names).len() > 1 {
+    if is_alone && survey.has_data() && names.collect::<BTreeSet<_>>().len() > 1 {
         given.warn(format!(
             "{} has several members, but this node is the only one of its cluster",
             given.origin(LIST)
@@ -155,7 +155,12 @@ fn compare_with_advertised(given: &Given, own: &[Url], resolves: bool) -> Result
     if are_equal || is_guessed_by_etcd(given, own, &advertised, deadline)? {
         return Ok(());
     }
-    let shown = |urls: &[Url]| Vec::from_iter(urls.iter().map(|url| url.text.as_str())).join(",");
+    let shown = |urls: &[Url]| {
+        urls.iter()
+            .map(|url| url.text.as_str())
+            .collect::<Vec<_>>()
+            .join(",")
+    };
     let why = format!(
         "has {} for {:?}, but --{ADVERTISED} has {}",
         shown(own),

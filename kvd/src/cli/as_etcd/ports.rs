@@ -208,10 +208,11 @@ pub(super) fn rules(given: &Given) -> Result<PortRules, Failure> {
     if let Some(name) = rules.suites.iter().find(|it| !it.starts_with("TLS_")) {
         return Err(given.wrong("cipher-suites", format!("has {name:?}, which is no suite")));
     }
-    match rules.has_suite() {
-        true => Ok(rules),
-        false => Err(refusal(
+    if rules.has_suite() {
+        Ok(rules)
+    } else {
+        Err(refusal(
             "--cipher-suites, --tls-min-version and --tls-max-version leave no suite that kvd has",
-        )),
+        ))
     }
 }

@@ -62,13 +62,12 @@ pub(super) fn translate(given: &Given, survey: &Survey) -> Result<(Sources, AsEt
 
     layers.set(
         "cluster.members",
-        Vec::from_iter(
-            member
-                .listed
-                .iter()
-                .map(|(name, address)| format!("{name}={address}")),
-        )
-        .join(","),
+        member
+            .listed
+            .iter()
+            .map(|(name, address)| format!("{name}={address}"))
+            .collect::<Vec<_>>()
+            .join(","),
     );
     layers.set("node.name", member.node);
     layers.set("node.listen", member.listen);
@@ -210,12 +209,13 @@ fn retention(given: &Given) -> Result<Option<Retention>, Failure> {
             Err(_) => duration(text),
         },
     )?;
-    Ok(kept
-        .filter(|it| !it.is_zero())
-        .map(|kept| match by_revisions {
-            true => Retention::Revisions(kept.as_nanos() as u64),
-            false => Retention::Period(kept),
-        }))
+    Ok(kept.filter(|it| !it.is_zero()).map(|kept| {
+        if by_revisions {
+            Retention::Revisions(kept.as_nanos() as u64)
+        } else {
+            Retention::Period(kept)
+        }
+    }))
 }
 
 fn add_times(given: &Given, layers: &mut Layers) -> Result<(), Failure> {

@@ -83,7 +83,7 @@ impl Url {
 }
 
 pub(super) fn texts(urls: &[Url]) -> Vec<String> {
-    let mut texts = Vec::from_iter(urls.iter().map(|it| it.text.clone()));
+    let mut texts: Vec<_> = urls.iter().map(|it| it.text.clone()).collect();
     texts.sort();
     texts.dedup();
     texts

@@ -68,9 +68,10 @@ impl Faults {
 
     /// Drops this share of the datagrams between two nodes, in both directions.
     pub(super) fn lose(&mut self, a: &str, b: &str, share: f64) {
-        match share > 0.0 {
-            true => self.losses.insert(Pair::of(a, b), share),
-            false => self.losses.remove(&Pair::of(a, b)),
+        if share > 0.0 {
+            self.losses.insert(Pair::of(a, b), share)
+        } else {
+            self.losses.remove(&Pair::of(a, b))
         };
     }
 

@@ -185,10 +185,11 @@ impl Highlighter for Typist {
         first: &'p str,
         is_own: bool,
     ) -> Cow<'b, str> {
-        match is_own {
-            true => Cow::Owned(output::render(&self.prompt.text(first.len()))),
+        if is_own {
+            Cow::Owned(output::render(&self.prompt.text(first.len())))
+        } else {
             // The search in the history has a prompt of its own.
-            false => Cow::Borrowed(first),
+            Cow::Borrowed(first)
         }
     }
 

@@ -61,9 +61,10 @@ impl<W: Write> Output<W> {
 
 impl<W: Write> Write for Output<W> {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let named = match self.style.is_json {
-            true => name_ids_in_json(line),
-            false => name_ids(line),
+        let named = if self.style.is_json {
+            name_ids_in_json(line)
+        } else {
+            name_ids(line)
         };
         if !is_printed_above_prompt(&named)
             && let Err(error) = self.write_after_loss(&named)

@@ -17,15 +17,16 @@ pub(super) struct Style {
 impl Style {
     /// A message that does not come from `tracing`. As text it has neither time nor level.
     pub(super) fn message(self, level: Level, message: &str, now: SystemTime) -> Vec<u8> {
-        let text = match self.is_json {
-            false => message.to_owned(),
-            true => json!({
+        let text = if !self.is_json {
+            message.to_owned()
+        } else {
+            json!({
                 "timestamp": humantime::format_rfc3339_micros(now).to_string(),
                 "level": level.as_str(),
                 "fields": { "message": message },
                 "target": "kvd",
             })
-            .to_string(),
+            .to_string()
         };
         self.finish(level, format!("{text}\n").as_bytes())
     }

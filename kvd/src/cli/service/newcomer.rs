@@ -116,9 +116,10 @@ pub(super) async fn search(
 }
 
 fn dialable(listen: SocketAddr) -> SocketAddr {
-    match listen.ip().is_unspecified() {
-        true => (Ipv4Addr::LOCALHOST, listen.port()).into(),
-        false => listen,
+    if listen.ip().is_unspecified() {
+        (Ipv4Addr::LOCALHOST, listen.port()).into()
+    } else {
+        listen
     }
 }
 

@@ -153,9 +153,10 @@ fn repetition(when: &[Condition], steps: &[Step]) -> Vec<Transaction> {
     let steps = steps.iter().filter(is_write).cloned().collect();
     let whole = Transaction::new(when, steps, Vec::new());
     // The batches of `kvctl import` may write a key twice, but `kvctl txn` may not.
-    match whole.then.is_empty() || whole.written_twice().is_some() {
-        true => whole.then.into_iter().map(Transaction::step).collect(),
-        false => vec![whole],
+    if whole.then.is_empty() || whole.written_twice().is_some() {
+        whole.then.into_iter().map(Transaction::step).collect()
+    } else {
+        vec![whole]
     }
 }
 

@@ -156,11 +156,12 @@ impl Connection {
 
 /// The answer to a request that a node has received before it stopped.
 pub(super) fn unanswered(changes_something: bool) -> Response {
-    Response::Refused(match changes_something {
-        true => Refusal::OutcomeUnknown {
+    Response::Refused(if changes_something {
+        Refusal::OutcomeUnknown {
             why: "the node stopped before it could answer".to_owned(),
-        },
-        false => Refusal::Stopping,
+        }
+    } else {
+        Refusal::Stopping
     })
 }
 

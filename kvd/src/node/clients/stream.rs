@@ -290,7 +290,7 @@ mod tests {
                 };
                 RequestFrame { id, body }.encode()
             };
-            let frames = Vec::from_iter((0..count).map(frame));
+            let frames = (0..count).map(frame).collect::<Vec<_>>();
             FrameSender::new(theirs, FRAME_BYTES)
                 .send_all(&frames)
                 .await

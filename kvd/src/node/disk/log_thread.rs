@@ -279,9 +279,10 @@ impl<F: Fs> Loop<F> {
 
     /// Writes what was taken. `begun`: when the disk began to work on it.
     fn work(&mut self, begun: Instant) -> Result<bool, Failure> {
-        let mut report = match std::mem::take(&mut self.uses_reserve) {
-            true => self.worker.work_in_reserve()?,
-            false => self.worker.work()?,
+        let mut report = if std::mem::take(&mut self.uses_reserve) {
+            self.worker.work_in_reserve()?
+        } else {
+            self.worker.work()?
         };
         report.sync_us = Some(micros_since(begun));
         report.full |= self.lacks_free_space(&report)?;
@@ -496,9 +497,10 @@ mod tests {
                 let names = OsFs.list(&dir).unwrap();
                 names.into_iter().find(|name| name.ends_with(".tmp"))
             });
-            match closes {
-                true => thread.close().unwrap(),
-                false => thread.abandon().unwrap(),
+            if closes {
+                thread.close().unwrap()
+            } else {
+                thread.abandon().unwrap()
             }
         }
     }

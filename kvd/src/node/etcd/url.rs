@@ -12,9 +12,10 @@ pub(super) fn client_url(config: &EtcdConfig, address: SocketAddr, member: Optio
     }
     let has_own_tls =
         config.certificate.is_some() || config.client_ca.is_some() || config.allow_without_cert;
-    let scheme = match config.allow_without_tls || config.allows_plain() && !has_own_tls {
-        true => "http",
-        false => "https",
+    let scheme = if config.allow_without_tls || config.allows_plain() && !has_own_tls {
+        "http"
+    } else {
+        "https"
     };
     match member.and_then(|it| it.rsplit_once(':')) {
         Some((host, _)) if address.ip().is_unspecified() => {

@@ -14,7 +14,11 @@ pub(super) fn of(config: &Config) -> Callers {
     let shown = |path: &PathBuf| path.display().to_string();
     let plain_etcd = config.etcd.as_ref().filter(|it| it.allows_anonymous());
     let ports = |etcd: &EtcdConfig| match &config.as_etcd {
-        Some(it) => Vec::from_iter(it.open_ports().map(|it| it.to_string())).join(", "),
+        Some(it) => it
+            .open_ports()
+            .map(|it| it.to_string())
+            .collect::<Vec<_>>()
+            .join(", "),
         None => etcd.listen.to_string(),
     };
     Callers {

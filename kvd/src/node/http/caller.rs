@@ -187,9 +187,10 @@ pub(super) async fn admit(
         response
     };
 
-    match may_log_in && response.status() == StatusCode::FORBIDDEN {
-        true => in_place_of(&response, login_required()),
-        false => response,
+    if may_log_in && response.status() == StatusCode::FORBIDDEN {
+        in_place_of(&response, login_required())
+    } else {
+        response
     }
 }
 
@@ -197,17 +198,19 @@ async fn serve(beyond_limit: Option<Refusal>, request: Request, next: Next) -> H
     let Some(refusal) = beyond_limit else {
         return next.run(request).await;
     };
-    close(match is_served_beyond_the_limit(request.uri().path()) {
-        true => next.run(request).await,
-        false => refused(Response::Refused(refusal)),
+    close(if is_served_beyond_the_limit(request.uri().path()) {
+        next.run(request).await
+    } else {
+        refused(Response::Refused(refusal))
     })
 }
 
 /// `new`, which closes the connection if `old` would have.
 fn in_place_of(old: &HttpResponse, new: HttpResponse) -> HttpResponse {
-    match old.headers().contains_key(header::CONNECTION) {
-        true => close(new),
-        false => new,
+    if old.headers().contains_key(header::CONNECTION) {
+        close(new)
+    } else {
+        new
     }
 }
 

@@ -69,9 +69,10 @@ impl Listing {
             after: self.after.clone(),
             limit: self.limit.unwrap_or(LIMIT_MAX),
             keys_only: self.is_keys_only,
-            ..RangeQuery::new(match self.prefix.is_empty() {
-                true => KeyRange::All,
-                false => KeyRange::Prefix(self.prefix.clone()),
+            ..RangeQuery::new(if self.prefix.is_empty() {
+                KeyRange::All
+            } else {
+                KeyRange::Prefix(self.prefix.clone())
             })
         }
     }

@@ -60,9 +60,12 @@ async fn shared_answer(site: &Arc<Site>) -> Option<Bytes> {
 
 async fn look(site: &Site) -> Option<View> {
     let overview = site.asker.survey().await?;
-    let gathered = |member: &MemberAddress| match member.id == overview.own {
-        true => site.recent.of_this_node(),
-        false => site.recent.of_peer(member.id).unwrap_or_default(),
+    let gathered = |member: &MemberAddress| {
+        if member.id == overview.own {
+            site.recent.of_this_node()
+        } else {
+            site.recent.of_peer(member.id).unwrap_or_default()
+        }
     };
     let members = overview.members.iter();
     Some(View {

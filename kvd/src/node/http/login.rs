@@ -62,9 +62,10 @@ async fn user_and_password(request: Request) -> Parsed<(String, Vec<u8>)> {
     let body = to_bytes(body, BODY_BYTES_MAX).await;
     let body =
         body.map_err(|_| format!("a login takes a body of at most {BODY_BYTES_MAX} bytes"))?;
-    let found = match body.is_empty() {
-        true => credentials(&head.headers, "Basic").and_then(of_basic),
-        false => of_json(&body),
+    let found = if body.is_empty() {
+        credentials(&head.headers, "Basic").and_then(of_basic)
+    } else {
+        of_json(&body)
     };
     let found = found.filter(|_| head.uri.query().is_none_or(str::is_empty));
     found.ok_or_else(|| USAGE.to_owned())

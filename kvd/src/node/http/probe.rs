@@ -80,8 +80,9 @@ pub(super) async fn probe(endpoint: Endpoint, request: Request) -> Option<HttpRe
         (Method::GET | Method::HEAD, "/health") => return Some(health(endpoint, query).await),
         _ => return None,
     };
-    Some(match whole.status().is_success() {
-        true => "ok\n".into_response(),
-        false => (StatusCode::SERVICE_UNAVAILABLE, "unavailable\n").into_response(),
+    Some(if whole.status().is_success() {
+        "ok\n".into_response()
+    } else {
+        (StatusCode::SERVICE_UNAVAILABLE, "unavailable\n").into_response()
     })
 }

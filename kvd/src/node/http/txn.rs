@@ -47,9 +47,10 @@ pub(super) async fn run(
     if let Some(refusal) = result.refusal() {
         return Err(WriteError::Refused(refusal));
     }
-    let code = match result.succeeded {
-        true => StatusCode::OK,
-        false => StatusCode::CONFLICT,
+    let code = if result.succeeded {
+        StatusCode::OK
+    } else {
+        StatusCode::CONFLICT
     };
     Ok((code, Json(result_json(&result))).into_response())
 }

@@ -157,9 +157,10 @@ impl Endpoint {
         timeout_ms: u32,
     ) -> Result<(Changes, Authors), Response> {
         let query = query.clone();
-        let request = match shows_authors {
-            true => Request::WatchAuthors { query, timeout_ms },
-            false => Request::Watch { query, timeout_ms },
+        let request = if shows_authors {
+            Request::WatchAuthors { query, timeout_ms }
+        } else {
+            Request::Watch { query, timeout_ms }
         };
         match self.ask_with_history(request).await {
             Response::Changes(changes) => Ok((changes, Authors::default())),

@@ -25,9 +25,10 @@ const UNSUPPORTED: [(&str, &str); 8] = [
 
 /// Passes a write on, unless it has such a header.
 pub(super) async fn check(request: Request, next: Next) -> HttpResponse {
-    let refusal = match request.method().is_safe() {
-        true => None,
-        false => refusal(request.headers()),
+    let refusal = if request.method().is_safe() {
+        None
+    } else {
+        refusal(request.headers())
     };
     match refusal {
         Some(refusal) => refusal,

@@ -57,9 +57,10 @@ impl Writer {
     pub(super) async fn run(&mut self, command: &Command) -> Result<CommandResult, WriteError> {
         let request = self.request(command, TIMEOUT_MS);
         let _unanswered = self.endpoint.holder.begin_write();
-        let response = match command.needs_history() {
-            true => self.endpoint.ask_with_history(request).await,
-            false => self.endpoint.ask(request).await,
+        let response = if command.needs_history() {
+            self.endpoint.ask_with_history(request).await
+        } else {
+            self.endpoint.ask(request).await
         };
         if let Response::Refused(refusal) = &response
             && refusal.is_out_of_memory()
@@ -116,9 +117,10 @@ impl Writer {
         let Response::Refused(refusal) = response else {
             return WriteError::Unexpected;
         };
-        match self.has_key() {
-            true => WriteError::Attempt(refusal),
-            false => WriteError::Refused(refusal),
+        if self.has_key() {
+            WriteError::Attempt(refusal)
+        } else {
+            WriteError::Refused(refusal)
         }
     }
 
@@ -128,13 +130,14 @@ impl Writer {
         compare: Vec<Compare>,
         op: Op,
     ) -> Result<CommandResult, WriteError> {
-        let command = match compare.is_empty() {
-            true => Command::Op(op),
-            false => Command::Txn(Txn {
+        let command = if compare.is_empty() {
+            Command::Op(op)
+        } else {
+            Command::Txn(Txn {
                 compare,
                 then: vec![op],
                 otherwise: Vec::new(),
-            }),
+            })
         };
         self.run(&command).await
     }

@@ -337,10 +337,11 @@ fn is_here(shared: &Shared, address: &str) -> bool {
     let Ok(address) = address.parse::<SocketAddr>() else {
         return true; // A name may stand for anything.
     };
-    match local.ip().is_unspecified() {
+    if local.ip().is_unspecified() {
         // Only an address of this machine can be bound.
-        true => address.port() == local.port() && UdpSocket::bind((address.ip(), 0)).is_ok(),
-        false => address == local,
+        address.port() == local.port() && UdpSocket::bind((address.ip(), 0)).is_ok()
+    } else {
+        address == local
     }
 }
 

@@ -54,8 +54,9 @@ impl Newcomers {
         let theirs = Postscript::decode(question.postscript());
         let asked = shared.renew_postscript().screen(asked, &theirs);
         let addresses = asked.iter();
-        let addresses =
-            Vec::from_iter(addresses.flat_map(|it| shared.driver.addresses_to_check(it)));
+        let addresses: Vec<_> = addresses
+            .flat_map(|it| shared.driver.addresses_to_check(it))
+            .collect();
         if addresses.is_empty() {
             return self.answer(shared, (question, asked, BTreeMap::new()));
         }

@@ -123,9 +123,10 @@ pub(super) fn end(validity: Validity, now: SystemTime) -> Option<String> {
         Err(late) => return Some(format!("expired {} ago", span(late.duration()))),
     };
     let total = not_after.duration_since(not_before).unwrap_or_default();
-    let warned_before = match total < WARNED_BEFORE {
-        true => total / VALIDITY_PARTS,
-        false => WARNED_BEFORE,
+    let warned_before = if total < WARNED_BEFORE {
+        total / VALIDITY_PARTS
+    } else {
+        WARNED_BEFORE
     };
     (left <= warned_before).then(|| format!("expires in {}", span(left)))
 }

@@ -66,7 +66,7 @@ impl Source {
                     .deny_list()
                     .entries()
                     .chain(read.deny_list().entries());
-                let both = DenyList::parse(&Vec::from_iter(both).join("\n"));
+                let both = DenyList::parse(&both.collect::<Vec<_>>().join("\n"));
                 present = present.with_deny_list(both);
             }
             Err(error) => tracing::error!(%error, "the deny file in use stays"),

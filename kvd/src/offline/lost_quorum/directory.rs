@@ -105,9 +105,12 @@ fn check_complete(data: &Path) -> Result<(), Failure> {
     if identity::exists(&ReadOnlyFs, data)? {
         return Ok(());
     }
-    std::fs::read_dir(data).map_err(|error| match error.kind() == ErrorKind::NotFound {
-        true => Failure::of(ExitCode::Usage, &error).in_file(data),
-        false => Failure::storage(data, &error),
+    std::fs::read_dir(data).map_err(|error| {
+        if error.kind() == ErrorKind::NotFound {
+            Failure::of(ExitCode::Usage, &error).in_file(data)
+        } else {
+            Failure::storage(data, &error)
+        }
     })?;
     let dir = data.to_owned();
     Err(Failure::from(IdentityError::Missing { dir })

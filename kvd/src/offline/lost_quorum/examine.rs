@@ -81,13 +81,15 @@ fn read(data: &Path, machines: &Machines) -> Result<Examined, Failure> {
     check_started(data, &owner)?;
     let log = inspect(&ReadOnlyFs, &log_dir(data), Depth::Headers)?;
     let mut reading = Reading::begin(data, &owner, &log, machines)?;
-    let damage = match reading.follows_log {
-        true => reading.read_log(&log)?,
-        false => None,
+    let damage = if reading.follows_log {
+        reading.read_log(&log)?
+    } else {
+        None
     };
-    let last = match reading.follows_log {
-        true => id(log.last_index, log.last_term),
-        false => reading.usable,
+    let last = if reading.follows_log {
+        id(log.last_index, log.last_term)
+    } else {
+        reading.usable
     };
     let divergence = reading.snapshots.divergence();
     let divergence = divergence.map_err(|error| Failure::from(&error))?;

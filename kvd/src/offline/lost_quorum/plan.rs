@@ -172,13 +172,13 @@ impl Plan {
     pub fn of(mut survivors: Vec<Survivor>) -> Plan {
         note_older(&mut survivors);
         let places = 0..survivors.len();
-        let newest =
-            places.reduce(
-                |best, next| match is_newer(&survivors[next], &survivors[best]) {
-                    true => next,
-                    false => best,
-                },
-            );
+        let newest = places.reduce(|best, next| {
+            if is_newer(&survivors[next], &survivors[best]) {
+                next
+            } else {
+                best
+            }
+        });
         let newest = newest.expect("there is a directory");
         let configurations = &survivors[newest].configurations;
         let voters = configurations.iter().flat_map(Configuration::all_voters);
@@ -221,9 +221,10 @@ fn note_older(survivors: &mut [Survivor]) {
         let one = &survivors[place];
         let line = one.line();
         let mut of_line = survivors.iter().filter(|other| other.line() == line);
-        let fault = match survivors.iter().any(|other| other.line().follows(&line)) {
-            true => Some(Fault::EarlierLine),
-            false => of_line.find_map(|other| one.lacks(other)).map(Fault::Older),
+        let fault = if survivors.iter().any(|other| other.line().follows(&line)) {
+            Some(Fault::EarlierLine)
+        } else {
+            of_line.find_map(|other| one.lacks(other)).map(Fault::Older)
         };
         survivors[place].faults.extend(fault);
     }

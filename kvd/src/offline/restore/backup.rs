@@ -26,14 +26,18 @@ pub(crate) struct Origin {
 
 /// Reads a backup into a store. The data of etcd may take `memory_bytes`.
 pub(crate) fn read(file: &Path, memory_bytes: u64) -> Result<(Origin, Store), Failure> {
-    let unreadable = |error: io::Error| match error.kind() == io::ErrorKind::NotFound {
-        true => Failure::of(ExitCode::Usage, &error).in_file(file),
-        false => Failure::storage(file, &error),
+    let unreadable = |error: io::Error| {
+        if error.kind() == io::ErrorKind::NotFound {
+            Failure::of(ExitCode::Usage, &error).in_file(file)
+        } else {
+            Failure::storage(file, &error)
+        }
     };
     let damaged = |error: BackupError| {
-        let code = match error.is_newer() {
-            true => ExitCode::FormatNewer,
-            false => ExitCode::DataDamaged,
+        let code = if error.is_newer() {
+            ExitCode::FormatNewer
+        } else {
+            ExitCode::DataDamaged
         };
         Failure::new(code, error).in_file(file)
     };

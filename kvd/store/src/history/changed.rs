@@ -25,7 +25,7 @@ impl ChangedKeys {
     pub fn since(revision: u64, store: &Store) -> ChangedKeys {
         let history = store.history.iter();
         let changes = history.flat_map(|it| it.changes.iter_from(Bound::Included(&revision)));
-        let revisions = Vec::from_iter(changes.map(|(_, change)| change.keys.clone()));
+        let revisions: Vec<_> = changes.map(|(_, change)| change.keys.clone()).collect();
         let mut places = Vec::new();
         for (revision, keys) in (0..).zip(&revisions) {
             places.extend((0..keys.as_slice().len() as u32).map(|key| (revision, key)));

@@ -62,9 +62,10 @@ impl Store {
         limits.answer_items = limits
             .answer_items
             .min(bytes.div_ceil(size_of::<KeyChange>()));
-        let oldest = match has_begun {
-            true => self.oldest_held_change(),
-            false => self.oldest_change(),
+        let oldest = if has_begun {
+            self.oldest_held_change()
+        } else {
+            self.oldest_change()
         };
         let mut from = query.from;
         if from.revision < oldest && self.is_quiet(&query.range, from.revision, proof_steps) {
@@ -168,9 +169,10 @@ impl Found<'_> {
             from.revision,
         );
         for (revision, change) in changes {
-            let passed = match revision == from.revision {
-                true => from.passed,
-                false => 0,
+            let passed = if revision == from.revision {
+                from.passed
+            } else {
+                0
             };
             for (key, at) in change.keys.as_slice().iter().zip(0..).skip(passed as usize) {
                 let is_full = self.visits == VISITS_MAX

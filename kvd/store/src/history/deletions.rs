@@ -125,7 +125,10 @@ impl Deletions {
             pairs.take_while(|(one, other)| one == other).count()
         };
         let mut runs = self.runs();
-        let mut lengths = Vec::from_iter(runs.windows(2).map(|pair| common(&pair[0], &pair[1])));
+        let mut lengths: Vec<_> = runs
+            .windows(2)
+            .map(|pair| common(&pair[0], &pair[1]))
+            .collect();
         lengths.sort_unstable();
         let median = lengths.get(lengths.len() / 2).copied().unwrap_or(0);
         runs.dedup_by(|next, run| {

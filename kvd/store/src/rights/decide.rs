@@ -58,9 +58,12 @@ impl Store {
         let (rights, operation) = (&*self.rights, access.operation);
         rights.check_denial(who)?;
         rights.check_password(who)?;
-        let as_role = |role| match auth::may(PrincipalRef { role, ..who }, operation) {
-            true => Ok(()),
-            false => Err(Lack::Operation(operation)),
+        let as_role = |role| {
+            if auth::may(PrincipalRef { role, ..who }, operation) {
+                Ok(())
+            } else {
+                Err(Lack::Operation(operation))
+            }
         };
         if rights.denials.is_closed_to(who) && operation != Operation::Status {
             return Err(Lack::OpenHttp);
@@ -96,9 +99,10 @@ impl Store {
             reads_range = matches!(need, Need::Read(_));
             self.check_need(who, &Allowed::default(), need)
         })?;
-        match reads_range && access.operation == Operation::Read {
-            true => Ok(()),
-            false => Err(Lack::User),
+        if reads_range && access.operation == Operation::Read {
+            Ok(())
+        } else {
+            Err(Lack::User)
         }
     }
 
@@ -147,9 +151,10 @@ impl Rights {
             return Ok(());
         }
         let password = self.user(who).and_then(|user| user.password.as_ref());
-        match password.is_some_and(|it| Some(it.credential()) == who.credential()) {
-            true => Ok(()),
-            false => Err(Lack::Password),
+        if password.is_some_and(|it| Some(it.credential()) == who.credential()) {
+            Ok(())
+        } else {
+            Err(Lack::Password)
         }
     }
 }

@@ -154,9 +154,10 @@ fn not_its_lease(who: PrincipalRef<'_>, verb: &str, id: u64, right: &str) -> Str
 /// A command of `kvctl` for a shell.
 fn command(verb: &str, options: &str, words: &[&[u8]]) -> String {
     let quoted: Vec<String> = words.iter().map(|word| quoted(word)).collect();
-    match words.iter().any(|word| word.starts_with(b"-")) {
-        true => format!("kvctl {verb}{options} -- {}", quoted.join(" ")),
-        false => format!("kvctl {verb} {}{options}", quoted.join(" ")),
+    if words.iter().any(|word| word.starts_with(b"-")) {
+        format!("kvctl {verb}{options} -- {}", quoted.join(" "))
+    } else {
+        format!("kvctl {verb} {}{options}", quoted.join(" "))
     }
 }
 

@@ -557,9 +557,10 @@ impl Builder {
         }
         store.data_bytes += key.record().bytes() as u64;
         // The keys ascend, so each one is appended without a search.
-        match store.data.push_last(key) {
-            true => Ok(()),
-            false => Err(block.malformed()),
+        if store.data.push_last(key) {
+            Ok(())
+        } else {
+            Err(block.malformed())
         }
     }
 

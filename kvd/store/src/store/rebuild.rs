@@ -135,14 +135,11 @@ impl Rebuild {
             .data
             .write(key, |_| Record::new(key, value, numbers));
         let before = old.as_ref().map(|it| it.record().numbers());
-        let is_valid = match revision > self.compacted {
-            true => {
-                (create_revision, version)
-                    == before.map_or((revision, 1), |it| (it.create_revision, it.version + 1))
-            }
-            false => {
-                (1..=revision).contains(&create_revision) && (1..=REVISION_MAX).contains(&version)
-            }
+        let is_valid = if revision > self.compacted {
+            (create_revision, version)
+                == before.map_or((revision, 1), |it| (it.create_revision, it.version + 1))
+        } else {
+            (1..=revision).contains(&create_revision) && (1..=REVISION_MAX).contains(&version)
         };
         if !is_valid {
             return Err(inconsistent(key, revision, "has a wrong version"));

@@ -66,9 +66,10 @@ impl Facts<'_> {
                 // In older records, a node that seems to be added may have been a learner before.
                 let is_added = outside.from_us > i64::MIN || self.is_new_cluster();
                 span.from_us = outside.to_us;
-                span.accuracy = Some(match is_added {
-                    true => Accuracy::About,
-                    false => Accuracy::AtLeast,
+                span.accuracy = Some(if is_added {
+                    Accuracy::About
+                } else {
+                    Accuracy::AtLeast
                 });
             } else if span.from_us < outside.from_us {
                 span.to_us = span.to_us.min(outside.from_us);

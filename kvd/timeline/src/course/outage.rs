@@ -202,9 +202,10 @@ impl Facts<'_> {
         let noticed_us = timeouts.filter(|at_us| *at_us <= to_us).max();
         let is_planned = self.takeover(old).is_some()
             || matches!(old.end, End::Fall(_, why) if !matches!(why, Reason::QuorumLost | Reason::HigherTerm));
-        let heard_us = match is_planned {
-            true => own_us.or(ended_us),
-            false => own_us.or_else(|| self.last_heard(old, gap, to_us)),
+        let heard_us = if is_planned {
+            own_us.or(ended_us)
+        } else {
+            own_us.or_else(|| self.last_heard(old, gap, to_us))
         };
         match heard_us {
             Some(us) => Some((

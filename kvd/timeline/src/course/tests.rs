@@ -40,9 +40,10 @@ fn down(peer: &str) -> String {
 fn since(second: i64, nodes: Vec<NodeRecords>) -> Story {
     let mut window = Window::since(second * 1_000_000, 30_000_000);
     for node in &nodes {
-        let presence = match node.records.is_empty() {
-            true => Presence::Silent,
-            false => Presence::Runs,
+        let presence = if node.records.is_empty() {
+            Presence::Silent
+        } else {
+            Presence::Runs
         };
         window = window.with(&node.node, presence);
     }

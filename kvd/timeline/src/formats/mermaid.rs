@@ -47,9 +47,10 @@ pub fn draw_mermaid(story: &Story) -> String {
 fn head(story: &Story) -> String {
     let mut text = "sequenceDiagram\n".to_owned();
     for (place, lane) in story.lanes.iter().enumerate() {
-        let lack = match story.lacks_records(place) {
-            true => " (no records)",
-            false => "",
+        let lack = if story.lacks_records(place) {
+            " (no records)"
+        } else {
+            ""
         };
         let _ = writeln!(
             text,
@@ -66,9 +67,10 @@ fn head(story: &Story) -> String {
 }
 
 fn statement(story: &Story, course: &Course, at_us: i64, row: Row<'_>) -> String {
-    let time = match row.is_dated() {
-        true => precise_clock(at_us) + " ",
-        false => String::new(),
+    let time = if row.is_dated() {
+        precise_clock(at_us) + " "
+    } else {
+        String::new()
     };
     match row {
         Row::Event(entry) => {

@@ -139,9 +139,10 @@ fn span(class: &str, middle: f64, width: f64, (top, bottom): (f64, f64), tip: &s
     let open = format!(
         "<rect class=\"span {class}\" x=\"{x}\" y=\"{y}\" width=\"{width}\" height=\"{height}\""
     );
-    match tip.is_empty() {
-        true => format!("{open}/>\n"),
-        false => format!("{open}><title>{}</title></rect>\n", escape(tip)),
+    if tip.is_empty() {
+        format!("{open}/>\n")
+    } else {
+        format!("{open}><title>{}</title></rect>\n", escape(tip))
     }
 }
 

@@ -58,13 +58,10 @@ impl Signs<'_> {
 
     fn blame_queue(&self) -> String {
         let leader = self.leader;
-        match self.is_load() {
-            true => {
-                format!("there are too many requests: new writes wait on {leader} for earlier ones")
-            }
-            false => format!(
-                "writes waited on {leader}, although they were few; the records do not say why"
-            ),
+        if self.is_load() {
+            format!("there are too many requests: new writes wait on {leader} for earlier ones")
+        } else {
+            format!("writes waited on {leader}, although they were few; the records do not say why")
         }
     }
 

@@ -115,9 +115,10 @@ impl Facts<'_> {
     /// records that led to that end.
     fn end_of_office(&self, gap: &Gap<'_>) -> Finding {
         let Some(old) = gap.old else {
-            return match self.is_new_cluster() {
-                true => Finding::new(&[Cause::NewCluster], "the cluster is new".to_owned()),
-                false => Finding::new(&[], "the records begin too late to say why".to_owned()),
+            return if self.is_new_cluster() {
+                Finding::new(&[Cause::NewCluster], "the cluster is new".to_owned())
+            } else {
+                Finding::new(&[], "the records begin too late to say why".to_owned())
             };
         };
         let planned = self.hand_over(old).or_else(|| self.resignation(old));

@@ -43,9 +43,10 @@ fn link(way: &str, peer: &str) -> String {
 #[track_caller]
 fn check(nodes: Vec<NodeRecords>, causes: &[Cause], text: &str) {
     let window = nodes.iter().fold(Window::since(0, 30_000_000), |all, it| {
-        let presence = match it.records.is_empty() {
-            true => Presence::Silent,
-            false => Presence::Runs,
+        let presence = if it.records.is_empty() {
+            Presence::Silent
+        } else {
+            Presence::Runs
         };
         all.with(&it.node, presence)
     });

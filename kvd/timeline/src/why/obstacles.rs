@@ -24,9 +24,10 @@ impl Facts<'_> {
         if finding.is_complete || outage.to_us - outage.from_us <= MOMENT_US {
             return Vec::new();
         }
-        let at_us = match outage.is_over {
-            true => outage.from_us.midpoint(outage.to_us),
-            false => outage.to_us,
+        let at_us = if outage.is_over {
+            outage.from_us.midpoint(outage.to_us)
+        } else {
+            outage.to_us
         };
         let is_cut_off = |lane| Some(lane) == old.lane && finding.causes.contains(&Cause::Cut);
         let is_running =

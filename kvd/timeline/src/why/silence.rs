@@ -115,17 +115,18 @@ impl Facts<'_> {
         });
         let is_long = self.outlasts_patience(pause, &gap.losses);
         let is_certain = began_first && is_long && is_replaced && !has_resumed;
-        let (causes, text): (&[Cause], _) = match is_certain {
-            true => (
+        let (causes, text): (&[Cause], _) = if is_certain {
+            (
                 &[Cause::Pause],
                 format!("{name} was paused or got no processor time for {paused}"),
-            ),
-            false => (
+            )
+        } else {
+            (
                 &LOST_CONTACT,
                 format!(
                     "{name} did not run for {paused}, and may also have been cut off or lost its followers"
                 ),
-            ),
+            )
         };
         Finding::new(causes, text).shown_by([pause])
     }
@@ -185,9 +186,10 @@ impl Facts<'_> {
         if let Some(absence) = self.absences.during(lane, from_us, to_us) {
             // By the follower's own clock: an absence that began after its timeout did not cause
             // the timeout.
-            return match loss.is_some_and(|place| index.at(place) < absence.from_us) {
-                true => Doing::Unknown,
-                false => self.away_as(absence, gap.old),
+            return if loss.is_some_and(|place| index.at(place) < absence.from_us) {
+                Doing::Unknown
+            } else {
+                self.away_as(absence, gap.old)
             };
         }
         // Its clock may differ, and a node that has just started may not have its links yet.
@@ -207,9 +209,10 @@ impl Facts<'_> {
         let has_won = gap
             .new
             .is_some_and(|new| new.lane == Some(lane) && new.from_us <= to_us + CLOCK_TOLERANCE_US);
-        match near.or(before_loss).is_none() && (has_measured || has_won) {
-            true => Doing::Ran,
-            false => Doing::Unknown,
+        if near.or(before_loss).is_none() && (has_measured || has_won) {
+            Doing::Ran
+        } else {
+            Doing::Unknown
         }
     }
 
@@ -219,9 +222,10 @@ impl Facts<'_> {
         let lane = leader.and_then(|leader| leader.lane);
         let own = lane.and_then(|it| self.absences.during(it, absence.from_us, absence.to_us));
         let troubles = (absence.trouble, own.map(|own| own.trouble));
-        match troubles == (Trouble::Crash, Some(Trouble::Crash)) {
-            true => Doing::Unknown,
-            false => Doing::Away(absence.trouble),
+        if troubles == (Trouble::Crash, Some(Trouble::Crash)) {
+            Doing::Unknown
+        } else {
+            Doing::Away(absence.trouble)
         }
     }
 
@@ -305,8 +309,9 @@ pub(super) fn lost_majority(name: &str, doings: &[(&str, Doing)]) -> Finding {
         "were down or cut off",
     ));
     let text = format!("{name} lost its majority ({})", parts.join(", "));
-    match unknown.is_empty() {
-        true => Finding::new(&[Cause::MajorityDown], text),
-        false => Finding::new(&[Cause::Cut, Cause::MajorityDown], text),
+    if unknown.is_empty() {
+        Finding::new(&[Cause::MajorityDown], text)
+    } else {
+        Finding::new(&[Cause::Cut, Cause::MajorityDown], text)
     }
 }

@@ -69,11 +69,13 @@ impl Second {
 
     /// Whether an outage explains its slowest write.
     fn has_waited_in(&self, gap: &Gap<'_>) -> bool {
-        gap.outage
-            .is_some_and(|it| match gap.accuracy == Accuracy::AtLeast {
-                true => self.meets(it.from_us, it.to_us),
-                false => self.has_waited_from(it.from_us, it.to_us),
-            })
+        gap.outage.is_some_and(|it| {
+            if gap.accuracy == Accuracy::AtLeast {
+                self.meets(it.from_us, it.to_us)
+            } else {
+                self.has_waited_from(it.from_us, it.to_us)
+            }
+        })
     }
 
     /// Whether a wait for this time explains most of its slowest write.

@@ -419,5 +419,5 @@ fn records_that_begin_late_make_no_long_outage_and_no_long_stop() {
     let course = story(vec![n1, records("n2", &[]), n3], &[]).course();
     assert_eq!(course.outages, []);
     let marks = course.marks.iter().map(|it| (it.from_us, it.to_us));
-    assert_eq!(Vec::from_iter(marks), [(18_000_000, 20_000_000)]);
+    assert_eq!(marks.collect::<Vec<_>>(), [(18_000_000, 20_000_000)]);
 }

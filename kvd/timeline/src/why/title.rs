@@ -91,9 +91,10 @@ impl Facts<'_> {
         }
         let lasted = length(reign.to_us - reign.from_us);
         let mut shown = index.story.shown();
-        match shown.all(|(_, entry)| entry.record.event.is_routine()) {
-            true => format!("nothing happened: {led} the whole time ({lasted})"),
-            false => format!("{led} the whole time ({lasted})"),
+        if shown.all(|(_, entry)| entry.record.event.is_routine()) {
+            format!("nothing happened: {led} the whole time ({lasted})")
+        } else {
+            format!("{led} the whole time ({lasted})")
         }
     }
 
@@ -112,9 +113,10 @@ impl Facts<'_> {
         let (leader, middle_us) = (reign.lane, mark.from_us.midpoint(mark.to_us));
         let absence = self.absences.during(leader, middle_us, middle_us);
         let leader = self.index.name(leader);
-        match absence.is_some_and(|it| it.trouble == Trouble::Pause) {
-            true => format!("{trouble}; writes had to wait for the leader {leader}"),
-            false => format!("{trouble}; {leader} kept leading term {}", reign.term),
+        if absence.is_some_and(|it| it.trouble == Trouble::Pause) {
+            format!("{trouble}; writes had to wait for the leader {leader}")
+        } else {
+            format!("{trouble}; {leader} kept leading term {}", reign.term)
         }
     }
 }
@@ -122,9 +124,10 @@ impl Facts<'_> {
 /// What was wrong with the nodes that share a mark, and when.
 fn trouble(names: &[&str], mark: &Mark, now_us: i64) -> String {
     let (all, when) = (list(names, "and"), mark.whole.in_words(now_us));
-    let (one, several) = match mark.whole.is_over {
-        true => ("was", "were"),
-        false => ("has been", "have been"),
+    let (one, several) = if mark.whole.is_over {
+        ("was", "were")
+    } else {
+        ("has been", "have been")
     };
     let be = agreeing(names.len(), one, several);
     match mark.trouble {

@@ -163,7 +163,7 @@ mod tests {
         let fs = SimFs::new(1);
         fs.create_dir_all(Path::new("/log")).unwrap();
         let file = fs.create_new(Path::new("/log/segment")).unwrap();
-        let bytes = Vec::from_iter((0..LEN).map(|at| (at % 251) as u8));
+        let bytes: Vec<_> = (0..LEN).map(|at| (at % 251) as u8).collect();
         file.write_at(&bytes, 0).unwrap();
         (file, bytes)
     }

@@ -218,9 +218,10 @@ fn write_keys(f: &mut fmt::Formatter<'_>, names: [&str; 2], keys: &[Difference])
         writeln!(f, "  key {}", shown_key(&difference.key))?;
         write_pair(f, names, difference.shown_values())?;
     }
-    match keys.len() > KEYS_MAX {
-        true => writeln!(f, "  ({KEYS_MAX} of {} keys are shown)", keys.len()),
-        false => Ok(()),
+    if keys.len() > KEYS_MAX {
+        writeln!(f, "  ({KEYS_MAX} of {} keys are shown)", keys.len())
+    } else {
+        Ok(())
     }
 }
 

@@ -51,9 +51,10 @@ impl Journal {
         let Some(first) = self.firsts.get(&execution.index) else {
             return self.note_first(execution, result, after);
         };
-        let keys = match first.result.is_ok() && result.is_ok() {
-            true => differences(&first.contents, after),
-            false => Vec::new(),
+        let keys = if first.result.is_ok() && result.is_ok() {
+            differences(&first.contents, after)
+        } else {
+            Vec::new()
         };
         let results_differ = first.result != result;
         if results_differ || !keys.is_empty() {

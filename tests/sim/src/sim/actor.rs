@@ -397,10 +397,11 @@ impl Held {
             };
             let earlier =
                 |it: &kvd::kv::command::KeyValue| it.create_revision < own.create_revision;
-            self.stage = match result.items.iter().any(earlier) {
+            self.stage = if result.items.iter().any(earlier) {
                 // Its place must not end while it waits.
-                true => Stage::Renew,
-                false => Stage::Write,
+                Stage::Renew
+            } else {
+                Stage::Write
             };
         } else if let Response::LeaseKept { .. } = response {
             self.held_until = self.asked_at + ttl_us;

@@ -27,9 +27,10 @@ pub fn coordinated(seed: u64) -> Scenario {
     let is_about_clocks =
         |fault: &Fault| matches!(fault, Fault::ClockRate { .. } | Fault::ClockJump { .. });
     scenario.faults.retain(|(_, fault)| !is_about_clocks(fault));
-    match rng.random() {
-        true => with_compactions(scenario, &mut rng),
-        false => scenario,
+    if rng.random() {
+        with_compactions(scenario, &mut rng)
+    } else {
+        scenario
     }
 }
 

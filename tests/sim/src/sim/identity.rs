@@ -251,9 +251,10 @@ impl PeerAdmission {
         let disk = directory.disk.clone();
         if let Some(store) = self.stores.pop_front() {
             let at = disk.calls() + 1 + calls;
-            match has_power {
-                true => disk.stop_at_call(at),
-                false => disk.power_cut_at_call(at),
+            if has_power {
+                disk.stop_at_call(at)
+            } else {
+                disk.power_cut_at_call(at)
             }
             // The next start shows whether the write succeeded.
             let _ = self.write(store, directory);

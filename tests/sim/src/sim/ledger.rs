@@ -65,9 +65,10 @@ impl Ledger {
         for id in before {
             let life = self.lives.get_mut(id).expect("its grant was noted");
             if !table.contains(*id) {
-                let end = match *command == Command::Lease(LeaseChange::Revoke { id: *id }) {
-                    true => End::Revoked,
-                    false => End::Expired,
+                let end = if *command == Command::Lease(LeaseChange::Revoke { id: *id }) {
+                    End::Revoked
+                } else {
+                    End::Expired
                 };
                 life.end = Some((now, end));
             } else if let Command::Lease(LeaseChange::Renew { ids }) = command
@@ -93,9 +94,12 @@ impl Ledger {
         let revision = self.store.revision();
         let query = RangeQuery::new(KeyRange::Prefix(LOCK.into()));
         let items = self.store.query(&query).items;
-        let takes_part = |item: &&KeyValue| match item.mod_revision == revision {
-            true => is_put_with_its_lease(&item.key, command),
-            false => self.participants.contains_key(&item.key),
+        let takes_part = |item: &&KeyValue| {
+            if item.mod_revision == revision {
+                is_put_with_its_lease(&item.key, command)
+            } else {
+                self.participants.contains_key(&item.key)
+            }
         };
         let keys: Vec<&Bytes> = items.iter().filter(takes_part).map(|it| &it.key).collect();
         self.participants.retain(|key, at| {

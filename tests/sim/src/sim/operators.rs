@@ -70,9 +70,10 @@ pub fn operators(seed: u64) -> Scenario {
 fn drill(at: u64, nodes: usize, rng: &mut StdRng) -> Vec<(u64, Fault)> {
     let places = shuffled(nodes, rng);
     let [one, another, third] = [places[0], places[1], places[2]];
-    let (copied, apart_ms) = match rng.random() {
-        true => (vec![one], 0),
-        false => (vec![one, another], rng.random_range(APART_MS)),
+    let (copied, apart_ms) = if rng.random() {
+        (vec![one], 0)
+    } else {
+        (vec![one, another], rng.random_range(APART_MS))
     };
     // A copy that is started at once lacks no entry that its peers know of.
     let start = at + rng.random_range(0..STEP_MS) * rng.random_range(0..=1);
@@ -121,16 +122,19 @@ fn episode(mut at: u64, scenario: &Scenario, rng: &mut StdRng) -> (u64, Vec<(u64
     let kind = [Handover, Handover, Handover, Handover, Two, One, One][rng.random_range(0..7)];
     let is_wiped = rng.random_ratio(2, 5);
     let back = rng.random_range(0..=BACK_MAX) * rng.random_range(0..=1);
-    let tamper = |node| match is_wiped {
-        true => Fault::Wipe {
-            node,
-            down_ms: down,
-        },
-        false => Fault::Restore {
-            node,
-            back,
-            down_ms: down,
-        },
+    let tamper = |node| {
+        if is_wiped {
+            Fault::Wipe {
+                node,
+                down_ms: down,
+            }
+        } else {
+            Fault::Restore {
+                node,
+                back,
+                down_ms: down,
+            }
+        }
     };
     let mut faults = vec![(at, Fault::Copy { node: one })];
     if rng.random_ratio(3, 4) {

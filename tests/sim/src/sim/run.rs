@@ -227,9 +227,10 @@ pub fn finish(world: &mut World) -> Result<Figures, Violation> {
 fn settle(world: &mut World) -> Result<bool, Violation> {
     world.heal()?;
     let has_leader = |world: &World| world.leader().is_some();
-    let timeouts = match world.may_refuse() {
-        true => ONLY_LEADER_TIMEOUTS,
-        false => LEADER_TIMEOUTS,
+    let timeouts = if world.may_refuse() {
+        ONLY_LEADER_TIMEOUTS
+    } else {
+        LEADER_TIMEOUTS
     };
     if !expect(world, timeouts, "a leader after healing", has_leader)? {
         return Ok(false);

@@ -160,9 +160,10 @@ impl Timeline {
 
 impl fmt::Display for Timeline {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.is_empty() {
-            true => Ok(()),
-            false => f.write_str(&draw_text(&self.story(), true)),
+        if self.is_empty() {
+            Ok(())
+        } else {
+            f.write_str(&draw_text(&self.story(), true))
         }
     }
 }

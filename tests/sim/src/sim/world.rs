@@ -339,10 +339,13 @@ impl World {
                 connection,
                 bytes,
                 past,
-            } => match self.links.stands(from, to, connection) {
-                true => self.arrive(from, to, bytes, past),
-                false => Ok(()),
-            },
+            } => {
+                if self.links.stands(from, to, connection) {
+                    self.arrive(from, to, bytes, past)
+                } else {
+                    Ok(())
+                }
+            }
             Due::Link {
                 place,
                 peer,
@@ -585,9 +588,10 @@ impl World {
             .watchers
             .observe(core.id(), &NodeEvent::TurnEnded(state));
         seen.map_err(|violation| self.excuse(place, violation))?;
-        match is_elected {
-            true => self.check_election(place, term),
-            false => Ok(()),
+        if is_elected {
+            self.check_election(place, term)
+        } else {
+            Ok(())
         }
     }
 

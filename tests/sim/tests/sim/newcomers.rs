@@ -57,7 +57,7 @@ fn founder_that_no_leader_has_met_is_replaced_under_etcds_flags() {
 
 /// Each of the `events` must occur.
 fn run_seeds(world: fn(u64) -> World, events: &[&str]) {
-    let seeds = Vec::from_iter(seeds());
+    let seeds: Vec<_> = seeds().collect();
     let mut counts = std::collections::BTreeMap::<_, usize>::new();
     for &seed in &seeds {
         let run = std::panic::catch_unwind(|| world(seed).run());

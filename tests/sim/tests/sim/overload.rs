@@ -38,7 +38,7 @@ fn run(seed: u64) -> Vec<Action> {
     let (account, budget) = (node.account.clone(), node.budget);
     let modest = account.connect(Listener::Etcd);
     let count = random.random_range(1..=4);
-    let mut crowds = Vec::from_iter((0..count).map(|_| Crowd::draw(random, budget)));
+    let mut crowds: Vec<_> = (0..count).map(|_| Crowd::draw(random, budget)).collect();
     let mut taken = Vec::new();
     for tick in 0..TICKS {
         let losses = account.ended_count() + account.turned_away_count();

@@ -13,9 +13,10 @@ fn check_outages(score: &Score) {
 #[test]
 #[ignore = "slow"]
 fn why_leader_names_no_cause_that_was_not_at_work() {
-    let (seeds, changes_least) = match test_tier::long() {
-        true => (2_000..2_300, 2_000),
-        false => (0..14, 100),
+    let (seeds, changes_least) = if test_tier::long() {
+        (2_000..2_300, 2_000)
+    } else {
+        (0..14, 100)
     };
     let mut scores = Scores::default();
     for seed in seeds {

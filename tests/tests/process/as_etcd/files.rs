@@ -69,11 +69,11 @@ fn file_beyond_its_bounds_is_refused() {
     let chain = (1..40).map(|n| format!("a{n}: &a{n} [*a{}]\n", n - 1));
     for (text, cause) in [
         (
-            format!("a0: &a0 x\n{}", String::from_iter(doubling)),
+            format!("a0: &a0 x\n{}", doubling.collect::<String>()),
             "aliases",
         ),
         (
-            format!("a0: &a0 x\n{}", String::from_iter(chain)),
+            format!("a0: &a0 x\n{}", chain.collect::<String>()),
             "32 levels",
         ),
         ("- ".repeat(100_000), "32 levels"),
@@ -97,7 +97,10 @@ fn each_flag_and_variable_that_a_file_displaces_is_named() {
             until grep -q 'ready to serve' log; do kill -0 $!; sleep 0.05; done; kill $!; wait; cat log",
         )
         .ok();
-    let displaced = Vec::from_iter(log.lines().filter(|line| line.contains("has no effect")));
+    let displaced: Vec<_> = log
+        .lines()
+        .filter(|line| line.contains("has no effect"))
+        .collect();
     assert_eq!(displaced.len(), 2, "{log}");
     assert!(displaced[0].contains("-name "), "{log}");
     assert!(displaced[1].contains("ETCD_INITIAL_CLUSTER "), "{log}");

@@ -60,7 +60,7 @@ const LINES: &str = "
 #[test]
 fn refused_line_names_its_cause_and_makes_no_data() {
     for row in LINES.trim().lines() {
-        let [script, code, cause] = Vec::from_iter(row.split(" | ")).try_into().unwrap();
+        let [script, code, cause] = row.split(" | ").collect::<Vec<_>>().try_into().unwrap();
         let home = EtcdHome::of_kvd();
         let error = home.run(script).expect_code(code.parse().unwrap()).stderr;
         assert!(error.contains(cause), "{script}: {error}");

@@ -20,7 +20,7 @@ fn short(cluster: &Cluster, flags: &str) -> Ran {
 }
 
 fn start(cluster: &Cluster, line: &str) -> Background {
-    Background::start(cluster.kvctl_command(&Vec::from_iter(line.split(' '))))
+    Background::start(cluster.kvctl_command(&line.split(' ').collect::<Vec<_>>()))
 }
 
 fn keys(cluster: &Cluster) -> Vec<String> {
@@ -45,7 +45,7 @@ fn a_run_goes_to_the_leader_and_removes_only_its_own_keys() {
     cluster.kvctl_line("set kvctl-bench/000001 mine").ok();
     let follower = (cluster.leader() + 1) % 3;
     let line = format!("{SHORT} --mix mixed --rounds 2 -o json");
-    let result = cluster.kvctl_at(follower, &Vec::from_iter(line.split(' ')));
+    let result = cluster.kvctl_at(follower, &line.split(' ').collect::<Vec<_>>());
     let store = &result.json()["stores"][0];
     assert_eq!(store["at_leader"], true, "{store}");
     assert_eq!(store["rounds"].as_array().unwrap().len(), 2);
@@ -144,7 +144,9 @@ fn failures_that_differ_only_in_their_key_are_counted_together() {
     let store = &result["stores"][0];
     let failures = store["failures"].as_array().unwrap().iter();
     let reasons = failures.map(|it| it["reason"].as_str().unwrap());
-    let denials = Vec::from_iter(reasons.filter(|it| it.starts_with("not authorised")));
+    let denials: Vec<_> = reasons
+        .filter(|it| it.starts_with("not authorised"))
+        .collect();
     assert_eq!(denials.len(), 1, "{store}");
 }
 

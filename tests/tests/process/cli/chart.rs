@@ -31,7 +31,7 @@ fn new_cluster_neither_removes_nor_hides_the_backups_of_a_lost_one() {
         );
         all.wipe(&[1]);
     }
-    let kept = Vec::from_iter(saved.iter().map(|file| file.exists()));
+    let kept: Vec<_> = saved.iter().map(|file| file.exists()).collect();
     assert_eq!(kept, [false, true, true, false, true, true]);
 
     all.run(2, &format!("kvctl chart inspect {:?}", saved[2]))

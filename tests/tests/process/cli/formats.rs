@@ -265,9 +265,10 @@ fn run_all(cluster: &Cluster, formats: &[&str], mut take: impl FnMut(&str, &str,
             number += 1;
             let ran = run(cluster, line, format, number);
             // A busy machine can fail a check.
-            let ran = match line.starts_with("check") && ran.code == 1 {
-                true => ran,
-                false => ran.expect_code(0),
+            let ran = if line.starts_with("check") && ran.code == 1 {
+                ran
+            } else {
+                ran.expect_code(0)
             };
             check_output(line, format, &ran.text());
             take(line, format, &ran.text());

@@ -64,9 +64,10 @@ async fn receive(client: &Client, last: u64, pause_at: Option<u64>, pause: Durat
 /// The leader is killed again and again. One watcher keeps up, another one sleeps in between.
 #[test]
 fn watchers_receive_every_change_once_though_leaders_die() {
-    let (last, kills, pause) = match long() {
-        true => (100_000, 10, Duration::from_secs(60)),
-        false => (5_000, 2, Duration::from_secs(2)),
+    let (last, kills, pause) = if long() {
+        (100_000, 10, Duration::from_secs(60))
+    } else {
+        (5_000, 2, Duration::from_secs(2))
     };
     let mut cluster = Cluster::start();
     cluster.leader();

@@ -54,18 +54,20 @@ fn time_to_leave(cluster: &mut Cluster, is_killed: bool) -> Duration {
     assert!(watch.line().ends_with("seen"));
     // The watch must be quiet for a while, beyond the first look at the port.
     std::thread::sleep(Duration::from_millis(500));
-    match is_killed {
-        true => cluster.nodes[follower].kill(),
-        false => cluster.nodes[follower].pause(),
+    if is_killed {
+        cluster.nodes[follower].kill()
+    } else {
+        cluster.nodes[follower].pause()
     }
     cluster.kvctl_at(leader, &["set", "k", "new"]).ok();
     let written = Instant::now();
     assert!(watch.line().ends_with("new"));
     let took = written.elapsed();
     println!("killed: {is_killed}, {took:?}");
-    match is_killed {
-        true => cluster.start_all(),
-        false => cluster.nodes[follower].resume(),
+    if is_killed {
+        cluster.start_all()
+    } else {
+        cluster.nodes[follower].resume()
     }
     took
 }

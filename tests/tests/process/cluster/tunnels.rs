@@ -78,7 +78,7 @@ fn no_caller_takes_all_tunnels() {
         greedy.send(kvd_api::protocol::Request::Tunnel { member });
         greedy.refusal().is_none().then_some(greedy)
     };
-    let held = Vec::from_iter((0..200).map_while(open));
+    let held: Vec<_> = (0..200).map_while(open).collect();
     assert!((32..64).contains(&held.len()), "{}", held.len());
     drop(cluster.hide("n1"));
     for flags in ["", " --cert app.pem --key app.key"] {

@@ -68,7 +68,10 @@ fn rows_of_metrics(scrape: &str) -> Option<BTreeSet<String>> {
         let sample = lines.find(|line| line.starts_with(name))?;
         let pairs = sample.split(['{', ',']).skip(1);
         let labels = pairs.filter_map(|pair| Some(pair.split_once('=')?.0));
-        let labels = Vec::from_iter(labels.filter(|label| *label != "le")).join(", ");
+        let labels = labels
+            .filter(|label| *label != "le")
+            .collect::<Vec<_>>()
+            .join(", ");
         let help = help.trim_end_matches('.');
         Some(format!("| `{name}` | {kind} | {labels} | {help} |\n"))
     };

@@ -30,7 +30,7 @@ fn import_line(source: &Cluster, flags: &str) -> String {
 /// Starts to follow. Returns when the copy is complete.
 fn follow(source: &Cluster, target: &Cluster, flags: &str) -> Background {
     let line = import_line(source, &format!("--follow {flags}"));
-    let import = Background::start(target.kvctl_command(&Vec::from_iter(line.split(' '))));
+    let import = Background::start(target.kvctl_command(&line.split(' ').collect::<Vec<_>>()));
     import.wait_for_note("following etcd");
     import
 }
@@ -147,7 +147,7 @@ fn a_key_whose_lease_ends_during_the_copy_is_deleted() {
         .kvctl_line(&format!("set z 1 --lease {}", lease.trim()))
         .ok();
     let line = import_line(&source, "--rate 30 -ojson");
-    let mut import = Background::start(target.kvctl_command(&Vec::from_iter(line.split(' '))));
+    let mut import = Background::start(target.kvctl_command(&line.split(' ').collect::<Vec<_>>()));
     eventually("the first key", || target.kvctl_line("get a0000").code == 0);
     import.send(Signal::STOP);
     source
@@ -227,7 +227,7 @@ fn following_catches_up_although_nobody_reads_its_output() {
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
     let line = import_line(&source, "--follow");
-    let command = target.kvctl_command(&Vec::from_iter(line.split(' ')));
+    let command = target.kvctl_command(&line.split(' ').collect::<Vec<_>>());
     let mut import = Background::with_output(command, writer);
     import.wait_for_note("following etcd");
     fill(&source, "k", 0..50, "1");

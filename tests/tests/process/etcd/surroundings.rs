@@ -160,7 +160,7 @@ fn limits_of_the_node_raise_those_of_etcd() {
         post(
             &cluster,
             "kv/txn",
-            &json!({ "success": Vec::from_iter((0..count).map(step)) }),
+            &json!({ "success": (0..count).map(step).collect::<Vec<_>>() }),
         )
         .code
     };

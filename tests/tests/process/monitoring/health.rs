@@ -133,7 +133,7 @@ fn slow_disk_of_a_follower_shows_while_it_is_slow_or_hangs() {
     let write = || cluster.kvctl_line("set color red --timeout 60s").ok();
     let has_storage = |word: &str| {
         let table = cluster.kvctl_line("status -o plain").ok();
-        let mut rows = table.lines().map(|row| Vec::from_iter(row.split('\t')));
+        let mut rows = table.lines().map(|row| row.split('\t').collect::<Vec<_>>());
         rows.any(|row| row[0] == name && row[8] == word)
     };
     for delay in [Duration::from_millis(150), Duration::from_secs(3600)] {
@@ -198,7 +198,10 @@ fn check_net_over_the_admin_socket_needs_no_context() {
         Some(on_server(&cluster, 0, &["check", "net"])).filter(|ran| ran.code == 0)
     });
     let text = ran.text();
-    let subjects = Vec::from_iter(text.lines().filter_map(|line| line.split('\t').nth(1)));
+    let subjects: Vec<_> = text
+        .lines()
+        .filter_map(|line| line.split('\t').nth(1))
+        .collect();
     assert_eq!(
         subjects,
         ["n1", "n2", "n3", "n1<->n2", "n1<->n3", "n2<->n3"]

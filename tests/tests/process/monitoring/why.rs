@@ -255,9 +255,10 @@ fn why_names_a_slow_disk() {
     let load = Load::writing(&cluster, 4, "slow");
     let mut running = Vec::new();
     for (place, node) in nodes.into_iter().enumerate() {
-        match place == stopped {
-            true => stop(vec![node]),
-            false => running.push((place, node)),
+        if place == stopped {
+            stop(vec![node])
+        } else {
+            running.push((place, node))
         }
     }
     // Several syncs in a row must take less than the election timeout, or leadership would leave the

@@ -30,9 +30,10 @@ pub(super) fn replay(dir: &Path, machines: Machines) -> Vec<Applied> {
     let mut store = Store::new(StoreLimits::default()).with_machines(machines);
     let mut outcomes = Vec::new();
     for entry in core_entries(entries.expect("all entries")).expect("known kinds") {
-        match entry.kind == EntryKind::Command {
-            true => outcomes.push(store.apply(entry.index.0, &entry.payload)),
-            false => store.skip(entry.index.0),
+        if entry.kind == EntryKind::Command {
+            outcomes.push(store.apply(entry.index.0, &entry.payload))
+        } else {
+            store.skip(entry.index.0)
         }
     }
     assert_eq!(store.applied_index(), last);

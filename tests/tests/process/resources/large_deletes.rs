@@ -17,10 +17,7 @@ const LEASE: u64 = 0x77;
 const TURNS_FORGOTTEN: Duration = Duration::from_secs(12);
 
 fn key_count() -> u64 {
-    match test_tier::long() {
-        true => 1_000_000,
-        false => 5_000,
-    }
+    if test_tier::long() { 1_000_000 } else { 5_000 }
 }
 
 fn batch(number: u64) -> Transaction {
@@ -36,9 +33,10 @@ fn batch(number: u64) -> Transaction {
 
 /// A cluster with many keys below `d/`, which have the lease [`LEASE`].
 fn filled() -> Cluster {
-    let cluster = match test_tier::long() {
-        true => Cluster::builder().as_shipped().build(),
-        false => Cluster::start(),
+    let cluster = if test_tier::long() {
+        Cluster::builder().as_shipped().build()
+    } else {
+        Cluster::start()
     };
     let (id, ttl_ms) = (LEASE, 3_600_000);
     write(&cluster, Command::Lease(LeaseChange::Grant { id, ttl_ms }));

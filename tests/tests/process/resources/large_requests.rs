@@ -64,8 +64,8 @@ fn follower_loses_no_write_and_no_result_of_a_burst() {
     let read = Op::Range(RangeQuery::new(KeyRange::Prefix("k".into())));
     let read = Transaction::new(vec![], vec![read.into()], vec![]);
     for command in [Command::from(put(VALUE_BYTES)), read.into()] {
-        let ids = Vec::from_iter((0..32).map(|_| client.write(command.clone())));
-        let mut answers = Vec::from_iter(ids.iter().map(|_| written(&mut client)));
+        let ids: Vec<_> = (0..32).map(|_| client.write(command.clone())).collect();
+        let mut answers: Vec<_> = ids.iter().map(|_| written(&mut client)).collect();
         answers.sort_unstable();
         assert!(answers.is_sorted_by_key(|it| it.1), "{answers:?}");
     }
@@ -86,7 +86,7 @@ fn writers_and_readers_of_large_values_through_the_etcd_api_stay_within_the_budg
     let cluster = small_node();
     let value = Bytes::from(vec![b'v'; VALUE_BYTES]);
     open_runtime().block_on(async {
-        let clients = Vec::from_iter((0..16).map(|_| cluster.etcd_client(0)));
+        let clients: Vec<_> = (0..16).map(|_| cluster.etcd_client(0)).collect();
         // Half of the calls share one connection.
         let client = |call: usize| &clients[call % 16 * (call % 2)];
         let writes = (0..64).map(async |call| {
@@ -150,11 +150,13 @@ fn stalled_senders_make_way_and_finish_later() {
     let cluster = small_node();
     let (node, value) = (&cluster.nodes[0], vec![b'v'; VALUE_BYTES]);
     let gateway = json::encode(&etcd_put(value.clone().into()));
-    let frames = Vec::from_iter((0..3).map(|_| begin_frame(node)));
-    let bodies = Vec::from_iter((0..3).flat_map(|_| {
-        let put = begin_http(node.http, "PUT /set/k", &value);
-        [put, begin_http(node.etcd(), "POST /v3/kv/put", &gateway)]
-    }));
+    let frames: Vec<_> = (0..3).map(|_| begin_frame(node)).collect();
+    let bodies = (0..3)
+        .flat_map(|_| {
+            let put = begin_http(node.http, "PUT /set/k", &value);
+            [put, begin_http(node.etcd(), "POST /v3/kv/put", &gateway)]
+        })
+        .collect::<Vec<_>>();
     let mut client = RawClient::connect(node);
     client.assert_all_wait();
     client.write(put(VALUE_BYTES));
@@ -165,7 +167,7 @@ fn stalled_senders_make_way_and_finish_later() {
         finish().read_exact(&mut status).unwrap();
         assert_eq!(&status, b"HTTP/1.1 2");
     }
-    let _open = Vec::from_iter(frames.into_iter().map(|finish| finish()));
+    let _open: Vec<_> = frames.into_iter().map(|finish| finish()).collect();
     let get = || cluster.kvctl_line("get k -o json").text().replace(' ', "");
     eventually("all writes", || get().contains(r#""version":10"#));
 }

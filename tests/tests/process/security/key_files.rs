@@ -97,9 +97,12 @@ fn output_overwrites_no_key_and_no_link() {
 fn files_in(dir: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(dir).expect("a directory of the test");
     let paths = entries.map(|entry| entry.expect("it can be listed").path());
-    let files = paths.flat_map(|path| match path.is_dir() {
-        true => files_in(&path),
-        false => vec![path],
+    let files = paths.flat_map(|path| {
+        if path.is_dir() {
+            files_in(&path)
+        } else {
+            vec![path]
+        }
     });
     files.collect()
 }

@@ -110,9 +110,10 @@ fn only_a_restarted_follower_gets_a_snapshot_that_is_smaller_than_the_log() {
     for (prefix, keys, restarts) in [("a", 4, true), ("a", 4, false), ("b", 72, true)] {
         cluster.kvctl_line(&discard).ok();
         cluster.wait_converged();
-        match restarts {
-            true => cluster.nodes[away].kill(),
-            false => cluster.nodes[away].pause(),
+        if restarts {
+            cluster.nodes[away].kill()
+        } else {
+            cluster.nodes[away].pause()
         }
         cluster.nodes[(away + 2) % 3].wait_logged("link down");
         let line = |number| format!("{prefix}{}\t{value}\n", number % keys);
@@ -122,9 +123,10 @@ fn only_a_restarted_follower_gets_a_snapshot_that_is_smaller_than_the_log() {
             .ok();
         cluster.kvctl(&["compact"]).ok();
         cluster.kvctl_line(&discard).ok();
-        match restarts {
-            true => cluster.nodes[away].start(),
-            false => cluster.nodes[away].resume(),
+        if restarts {
+            cluster.nodes[away].start()
+        } else {
+            cluster.nodes[away].resume()
         }
         cluster.wait_converged();
         let installed = || {

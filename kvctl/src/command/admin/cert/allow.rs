@@ -57,9 +57,10 @@ pub(super) async fn run(
             facts: allowed,
             subject: args.file.as_ref().map_or("it", |_| "the name"),
         })),
-        code: match is_whole {
-            true => ExitCode::Done,
-            false => ExitCode::No,
+        code: if is_whole {
+            ExitCode::Done
+        } else {
+            ExitCode::No
         },
     })
 }
@@ -95,11 +96,10 @@ async fn allow(
     let certificate = known
         .by_serial(&args.who)
         .filter(|_| known.is_number(&args.who));
-    let entries = Vec::from_iter(
-        [args.who.clone()]
-            .into_iter()
-            .chain(certificate.and_then(Certificate::key_entry)),
-    );
+    let entries: Vec<_> = [args.who.clone()]
+        .into_iter()
+        .chain(certificate.and_then(Certificate::key_entry))
+        .collect();
     let table = present_table(client, &mut allowed).await?;
     let successor = match &args.file {
         Some(file) => Some(successor_in(file, &args.who, client, &known, table.as_ref()).await?),

@@ -102,7 +102,7 @@ pub(super) async fn renewals(
         return Ok(());
     }
     impatiently(&session?, global, async |client| {
-        let all = Vec::from_iter(renewals.iter().map(|it| it.facts.clone()));
+        let all: Vec<_> = renewals.iter().map(|it| it.facts.clone()).collect();
         let denials = Denials::of(read_table(client, &all).await?.denial_entries());
         for renewal in renewals {
             table::change(client, renewal.changes(&denials, revokes_old_keys)).await?;

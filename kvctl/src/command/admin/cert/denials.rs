@@ -37,7 +37,7 @@ pub(super) async fn newest_table(
     printer: &Printer,
 ) -> RightsTable {
     let applied = |node: &&NodeReport| node.status.as_ref().map_or(0, |it| it.last_applied);
-    let mut nodes = Vec::from_iter(answering(status));
+    let mut nodes: Vec<_> = answering(status).collect();
     nodes.sort_by_key(applied);
     // A caller on the admin socket learns the status of all nodes, but can ask only its own.
     while let Some(node) = nodes.pop() {

@@ -59,7 +59,7 @@ pub(super) fn clients_in(
         None => Certificate::with_role(facts, facts.name == ROOT),
     };
     let meant = all.iter().filter(|it| it.name == who || it.has_serial(who));
-    let clients = Vec::from_iter(meant.filter_map(client));
+    let clients: Vec<_> = meant.filter_map(client).collect();
     if clients.is_empty() {
         let (file, cluster) = (file.display(), &cluster.cluster_name);
         let owner = all[0].uri.as_ref().unwrap_or(&all[0].name);

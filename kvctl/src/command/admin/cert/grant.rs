@@ -79,9 +79,10 @@ impl Grant {
             .find(is_usable);
         let name = role.expect("the roles are finite");
         let role = name.clone();
-        let changes = match table.roles.contains_key(&role) {
-            true => vec![RightsChange::RequireOwnRole { user, role }],
-            false => vec![RightsChange::AddRole { role }, self.membership(&name)],
+        let changes = if table.roles.contains_key(&role) {
+            vec![RightsChange::RequireOwnRole { user, role }]
+        } else {
+            vec![RightsChange::AddRole { role }, self.membership(&name)]
         };
         (name, changes)
     }

@@ -126,9 +126,10 @@ fn sign_with_key(args: &IssueArgs, global: &Global) -> Result<Issued, Fault> {
 }
 
 fn sign(args: &IssueArgs, authority: &Authority, ca: PathBuf) -> Result<Issued, Fault> {
-    let signed = match args.admin {
-        true => authority.issue_admin(&args.name, args.days),
-        false => authority.issue_client(&args.name, args.days),
+    let signed = if args.admin {
+        authority.issue_admin(&args.name, args.days)
+    } else {
+        authority.issue_client(&args.name, args.days)
     };
     if let Err(PkiError::Name(why)) = signed {
         return Err(Fault::usage(why));
@@ -193,9 +194,10 @@ fn warn(issued: &Issued, table: Option<&RightsTable>, has_grant: bool, printer: 
 fn create(file: &Path, text: &str, mode: u32) -> Result<(), Fault> {
     durable_file::create(file, text.as_bytes(), mode).map_err(|error| {
         let fault = Fault::usage(format!("{}: {error}", file.display()));
-        match error.kind() == std::io::ErrorKind::AlreadyExists {
-            true => fault.with_known("keys and certificates are never overwritten"),
-            false => fault,
+        if error.kind() == std::io::ErrorKind::AlreadyExists {
+            fault.with_known("keys and certificates are never overwritten")
+        } else {
+            fault
         }
     })
 }
@@ -244,9 +246,10 @@ impl Issued {
 
     fn rights_in(&self, table: &RightsTable) -> OwnRights {
         let name = &self.facts.name;
-        match self.is_admin() {
-            true => OwnRights::new(Principal::new(Role::Admin, name), true, table, None),
-            false => user::rights_of(table, name),
+        if self.is_admin() {
+            OwnRights::new(Principal::new(Role::Admin, name), true, table, None)
+        } else {
+            user::rights_of(table, name)
         }
     }
 

@@ -127,9 +127,10 @@ fn answer(all: Vec<Renewed>, printer: &Printer) -> Answer {
     let is_whole = all.iter().all(|it| it.error().is_none());
     Answer {
         view: Some(Box::new(Report(all))),
-        code: match is_whole {
-            true => ExitCode::Done,
-            false => ExitCode::No,
+        code: if is_whole {
+            ExitCode::Done
+        } else {
+            ExitCode::No
         },
     }
 }

@@ -137,7 +137,11 @@ fn check_etcd_ports(
     cluster: &ClusterHealth,
 ) -> Result<(), Fault> {
     let own = CertificateFacts::of_pem(
-        String::from_iter(authorities.others()?.into_values()).as_bytes(),
+        authorities
+            .others()?
+            .into_values()
+            .collect::<String>()
+            .as_bytes(),
     )?;
     let new = describe(&authorities.newest().own_pem())?;
     let is_old = |trusted: &TrustedAuthority| {
@@ -251,7 +255,11 @@ fn answer(old: BTreeSet<TrustedAuthority>, nodes: Vec<String>, dry_run: bool) ->
     Answer::done(Sentence {
         text: format!(
             "certificates of {} {verb} refused by {}",
-            Vec::from_iter(retired.iter().map(|name| format!("{name:?}"))).join(" and "),
+            retired
+                .iter()
+                .map(|name| format!("{name:?}"))
+                .collect::<Vec<_>>()
+                .join(" and "),
             nodes.join(", ")
         ),
         facts: AuthoritiesRetired {
@@ -335,13 +343,15 @@ impl Retirement<'_> {
             since(certificate).is_some_and(|since| since < new.validity.not_before)
         });
         // An old serial number must still be able to revoke a key that lives on.
-        let living = BTreeSet::from_iter(later.iter().filter_map(|it| it.key_entry()));
+        let living: BTreeSet<_> = later.iter().filter_map(|it| it.key_entry()).collect();
         let gone = old
             .iter()
             .filter(|it| it.key_entry().is_none_or(|key| !living.contains(&key)));
-        let changes = Vec::from_iter(gone.map(|it| RightsChange::ForgetIssued {
-            serial: it.serial.clone(),
-        }));
+        let changes: Vec<_> = gone
+            .map(|it| RightsChange::ForgetIssued {
+                serial: it.serial.clone(),
+            })
+            .collect();
         for changes in changes.chunks(CHANGES_MAX) {
             table::change(self.client, changes.to_vec()).await?;
         }

@@ -63,9 +63,10 @@ pub(crate) async fn run(
     }
     Ok(Answer {
         view: Some(Box::new(revoked)),
-        code: match is_whole {
-            true => ExitCode::Done,
-            false => ExitCode::No,
+        code: if is_whole {
+            ExitCode::Done
+        } else {
+            ExitCode::No
         },
     })
 }

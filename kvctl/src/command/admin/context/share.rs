@@ -58,17 +58,19 @@ fn context_from_flags(global: &Global) -> Result<Context, Fault> {
         cert: absolute("--cert", &global.cert)?,
         key: absolute("--key", &global.tls_key)?,
     };
-    match context.endpoints.is_empty() {
-        true => Err(Fault::usage("--endpoints is missing").with_help("-e HOST:PORT,...")),
-        false => Ok(context),
+    if context.endpoints.is_empty() {
+        Err(Fault::usage("--endpoints is missing").with_help("-e HOST:PORT,..."))
+    } else {
+        Ok(context)
     }
 }
 
 fn added(name: &str, credentials: &Credentials, is_default: bool, global: &Global) -> Answer {
     let identity = credentials.identity();
-    let default = match is_default {
-        true => "it is the default".to_owned(),
-        false => format!("kvctl context use {name} makes it the default"),
+    let default = if is_default {
+        "it is the default".to_owned()
+    } else {
+        format!("kvctl context use {name} makes it the default")
     };
     let text = format!("added context {name} ({identity}); {default}");
     let facts = ContextAdded {
@@ -161,16 +163,18 @@ pub(super) fn import(
     if_not_exists: bool,
     global: &Global,
 ) -> Result<Answer, Fault> {
-    let shown = match from == Path::new("-") {
-        true => "standard input".to_owned(),
-        false => from.display().to_string(),
+    let shown = if from == Path::new("-") {
+        "standard input".to_owned()
+    } else {
+        from.display().to_string()
     };
     let text = read(from).map_err(|error| Fault::usage(format!("{shown}: {error}")))?;
     let exported = ExportedContext::decode(&text).map_err(|error| {
         let fault = unusable(&shown, &error);
-        match text.starts_with(BUNDLE) {
-            true => fault.with_help(format!("it is the bundle of a node: kvd join {shown}")),
-            false => fault,
+        if text.starts_with(BUNDLE) {
+            fault.with_help(format!("it is the bundle of a node: kvd join {shown}"))
+        } else {
+            fault
         }
     })?;
     let name = name.unwrap_or_else(|| exported.name.clone());
@@ -193,9 +197,10 @@ pub(super) fn import(
 }
 
 fn read(from: &Path) -> io::Result<String> {
-    let source: Box<dyn io::Read> = match from == Path::new("-") {
-        true => Box::new(io::stdin()),
-        false => Box::new(fs::File::open(from)?),
+    let source: Box<dyn io::Read> = if from == Path::new("-") {
+        Box::new(io::stdin())
+    } else {
+        Box::new(fs::File::open(from)?)
     };
     let mut bytes = Vec::new();
     source.take(EXPORTED_BYTES_MAX).read_to_end(&mut bytes)?;

@@ -96,14 +96,15 @@ async fn limit(
 
 fn read_bundle(file: &Path) -> Result<(Bundle, JoinTerms), Fault> {
     Bundle::read_file_with_terms(file).map_err(|error| {
-        match matches!(
+        if matches!(
             error,
             BundleError::Io { .. } | BundleError::Permissions { .. }
         ) {
-            true => Fault::usage(error),
-            false => Fault::usage(format!("{}: {error}", file.display())).with_help(
+            Fault::usage(error)
+        } else {
+            Fault::usage(format!("{}: {error}", file.display())).with_help(
                 "take one of kvctl init or kvctl member add; those of kvd restore are too large",
-            ),
+            )
         }
     })
 }
@@ -143,11 +144,14 @@ pub(super) async fn create(
     entry.confirm(global)?;
     expiry::set(client, new[0].member(), args.ttl, &session.printer).await?;
     let changed = entry.carry_out(client).await;
-    let after = changed.map_err(|fault| match fault.code == ExitCode::Unknown {
-        true => fault.with_help(format!(
-            "if kvctl member list shows {name}, remove it; then try again"
-        )),
-        false => fault,
+    let after = changed.map_err(|fault| {
+        if fault.code == ExitCode::Unknown {
+            fault.with_help(format!(
+                "if kvctl member list shows {name}, remove it; then try again"
+            ))
+        } else {
+            fault
+        }
     })?;
     session.printer.note(format_args!(
         "{name} was added; once it has caught up: {after}"

@@ -137,9 +137,10 @@ impl Outage {
             can_elect: assess(&survey).voters.can_elect(),
         };
         if is_voter && !outage.leaves_quorum() && !args.force {
-            let lack = match after.reachable < after.quorum {
-                true => "would have no quorum",
-                false => "could elect no leader",
+            let lack = if after.reachable < after.quorum {
+                "would have no quorum"
+            } else {
+                "could elect no leader"
             };
             let what = format!("the cluster {lack} without {}", outage.name);
             let fault = Fault::new(ExitCode::Refused, what)

@@ -14,17 +14,19 @@ pub(super) struct Envelope {
 impl Envelope {
     /// What stands before the next key.
     pub(super) fn before_item(&mut self) -> &'static [u8] {
-        match std::mem::replace(&mut self.is_open, true) {
-            true => b",",
-            false => OPENING,
+        if std::mem::replace(&mut self.is_open, true) {
+            b","
+        } else {
+            OPENING
         }
     }
 
     /// The rest of the object.
     pub(super) fn end(&mut self) -> Vec<u8> {
-        let opening = match std::mem::take(&mut self.is_open) {
-            true => &[],
-            false => OPENING,
+        let opening = if std::mem::take(&mut self.is_open) {
+            &[]
+        } else {
+            OPENING
         };
         [opening, b"]}\n"].concat()
     }

@@ -62,9 +62,10 @@ impl Leased {
             Err(ClientError::Refused(Refusal::NoSpace)) => false,
             checked => checked?.succeeded,
         };
-        match is_of_lock {
-            true => self.left_out += 1,
-            false => self.misses += 1,
+        if is_of_lock {
+            self.left_out += 1
+        } else {
+            self.misses += 1
         }
         Ok(is_of_lock)
     }

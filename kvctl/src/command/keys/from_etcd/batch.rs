@@ -199,7 +199,7 @@ mod tests {
         let sizes = Batch::split(puts, 16, None)
             .into_iter()
             .map(|it| it.bytes());
-        assert_eq!(Vec::from_iter(sizes), [BYTES_MAX, BYTES_MAX / 2]);
+        assert_eq!(sizes.collect::<Vec<_>>(), [BYTES_MAX, BYTES_MAX / 2]);
     }
 
     #[test]

@@ -47,6 +47,6 @@ mod tests {
             (lag.lag_revisions, lag.lag_seconds)
         });
         let expected = [(5, 0.0), (14, 1.0), (11, 2.0), (20, 2.0), (0, 0.0)];
-        assert_eq!(Vec::from_iter(lags), expected);
+        assert_eq!(lags.collect::<Vec<_>>(), expected);
     }
 }

@@ -160,12 +160,11 @@ pub(super) fn summary(facts: ImportedFromEtcd, args: &EtcdArgs) -> Sentence<Impo
     let (keys, leases) = (counted(facts.keys, "key"), counted(facts.leases, "lease"));
     let time = rounded(Duration::from_secs_f64(facts.seconds));
     let bytes = HumanBytes(facts.bytes);
-    let mut lines = vec![match args.follow {
-        true => {
-            let changes = counted(facts.changes, "change");
-            format!("imported {keys}, {bytes}, {leases} and {changes} in {time}")
-        }
-        false => format!("imported {keys}, {bytes} and {leases} in {time}"),
+    let mut lines = vec![if args.follow {
+        let changes = counted(facts.changes, "change");
+        format!("imported {keys}, {bytes}, {leases} and {changes} in {time}")
+    } else {
+        format!("imported {keys}, {bytes} and {leases} in {time}")
     }];
     for (count, why) in [
         (facts.pruned, "that etcd does not have"),

@@ -75,9 +75,10 @@ impl Revisions {
             self.close(ready);
         }
         let expected = self.complete + 1;
-        match found == expected {
-            true => Ok(()),
-            false => Err(OutOfOrder { expected, found }),
+        if found == expected {
+            Ok(())
+        } else {
+            Err(OutOfOrder { expected, found })
         }
     }
 

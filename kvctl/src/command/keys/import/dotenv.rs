@@ -153,9 +153,10 @@ fn assignment(line: &[u8]) -> Result<(&[u8], &[u8]), InputError> {
     };
     let is_allowed =
         |byte: &u8| byte.is_ascii_alphanumeric() || !byte.is_ascii() || b"_.-/".contains(byte);
-    match name.iter().all(is_allowed) {
-        true => Ok((name, &line[sign + 1..])),
-        false => Err(invalid().with_help("a name has letters, digits and _ . - /")),
+    if name.iter().all(is_allowed) {
+        Ok((name, &line[sign + 1..]))
+    } else {
+        Err(invalid().with_help("a name has letters, digits and _ . - /"))
     }
 }
 
@@ -211,16 +212,17 @@ fn check_no_expansion(text: &[u8]) -> Result<(), InputError> {
         ));
     }
     let begins_variable = |byte: u8| byte.is_ascii_alphanumeric() || b"_{($@*#?!-".contains(&byte);
-    match text
+    if text
         .windows(2)
         .any(|it| it[0] == b'$' && begins_variable(it[1]))
     {
-        true => Err(two_readings(
+        Err(two_readings(
             text,
             "the $",
             "begin a variable, which import does not expand",
-        )),
-        false => Ok(()),
+        ))
+    } else {
+        Ok(())
     }
 }
 

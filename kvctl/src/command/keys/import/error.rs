@@ -60,9 +60,10 @@ pub(super) fn shown(text: &[u8]) -> String {
     let mut chars = text.chars();
     let mut shown = String::new();
     for c in chars.by_ref().take(SHOWN_CHARS) {
-        match c.is_control() {
-            true => shown.extend(c.escape_default()),
-            false => shown.push(c),
+        if c.is_control() {
+            shown.extend(c.escape_default())
+        } else {
+            shown.push(c)
         }
     }
     let rest = if chars.next().is_some() { "..." } else { "" };

@@ -210,9 +210,10 @@ fn check_first_pair(
     if let Some([row, later @ ..]) = below_titles.map(|at| &rows[at..])
         && (is_header_like(row) || has_one_name(row, later, options))
     {
-        match is_export {
-            true => report.warn(&header_or_pair(row), AS_PAIR),
-            false => return Err(header_or_pair(row)),
+        if is_export {
+            report.warn(&header_or_pair(row), AS_PAIR)
+        } else {
+            return Err(header_or_pair(row));
         }
     }
     if !is_export {

@@ -132,9 +132,10 @@ pub(super) fn peek(mut input: Input) -> io::Result<(Vec<u8>, Input)> {
 pub(super) fn line_end(start: &[u8]) -> u8 {
     let unquoted = start.split(|byte| *byte == b'"').step_by(2);
     let has = |end| unquoted.clone().any(|part| part.contains(&end));
-    match has(b'\r') && !has(b'\n') {
-        true => b'\r',
-        false => b'\n',
+    if has(b'\r') && !has(b'\n') {
+        b'\r'
+    } else {
+        b'\n'
     }
 }
 

@@ -25,9 +25,10 @@ impl Cell {
 
     /// The text without the spaces that no quotes protect.
     pub(super) fn trimmed(&self) -> &[u8] {
-        match self.is_quoted {
-            true => &self.text,
-            false => self.text.trim_ascii(),
+        if self.is_quoted {
+            &self.text
+        } else {
+            self.text.trim_ascii()
         }
     }
 

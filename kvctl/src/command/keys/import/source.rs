@@ -39,9 +39,10 @@ impl Source {
         if metadata.is_dir() {
             return Err(Fault::usage(format!("{name} is a directory")));
         }
-        let start = match metadata.is_file() {
-            true => handle.stream_position().map_err(fault)?,
-            false => 0,
+        let start = if metadata.is_file() {
+            handle.stream_position().map_err(fault)?
+        } else {
+            0
         };
         let length = metadata.len().saturating_sub(start);
         Ok(Source {

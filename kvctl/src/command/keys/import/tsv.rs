@@ -56,9 +56,10 @@ impl Tsv {
         }
         let is_rest_value = self.options.given.raw && !self.has_header;
         let row = split(&line, if is_rest_value { 2 } else { COLUMNS_MAX + 1 });
-        match row.cells.len() > COLUMNS_MAX {
-            true => Err(too_many_columns().at(line.number)),
-            false => Ok(row),
+        if row.cells.len() > COLUMNS_MAX {
+            Err(too_many_columns().at(line.number))
+        } else {
+            Ok(row)
         }
     }
 

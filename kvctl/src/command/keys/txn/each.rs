@@ -69,12 +69,13 @@ async fn run_lines(
 
 fn stopped_at(line: usize, fault: Fault) -> Fault {
     let rest = |line| format!("tail -n +{line} FILE | kvctl txn --each");
-    let help = match fault.code == ExitCode::Unknown {
-        true => format!(
+    let help = if fault.code == ExitCode::Unknown {
+        format!(
             "read the keys of line {line}; if it took effect: {}",
             rest(line + 1)
-        ),
-        false => format!("fix the cause, then: {}", rest(line)),
+        )
+    } else {
+        format!("fix the cause, then: {}", rest(line))
     };
     fault
         .with_line(line as u64)
@@ -92,9 +93,10 @@ struct RanLine {
 
 impl View for RanLine {
     fn human(&self) -> Vec<u8> {
-        let which = match self.succeeded {
-            true => "done",
-            false => "a condition did not hold",
+        let which = if self.succeeded {
+            "done"
+        } else {
+            "a condition did not hold"
         };
         format!("line {}: {which}, revision {}\n", self.line, self.revision).into_bytes()
     }

@@ -112,9 +112,10 @@ async fn work(client: Client, name: String, begun: Instant, duration: Duration) 
         let key = rand::random_range(0..KEYS);
         let is_write = number.is_multiple_of(2);
         let value = Bytes::from(format!("{name}/{number}"));
-        let answer = match is_write {
-            true => write(&client, key, value.clone()).await,
-            false => read(&client, key).await,
+        let answer = if is_write {
+            write(&client, key, value.clone()).await
+        } else {
+            read(&client, key).await
         };
         match answer {
             Ok((revision, value)) => record.done.push(Done {

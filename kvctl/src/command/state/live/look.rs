@@ -83,18 +83,20 @@ impl Watcher {
 
     async fn look(&mut self, is_first: bool) -> Result<Look, Fault> {
         let mut status = Status::ask(&self.client).await;
-        match is_first {
-            true => status.check_reached(self.timeout)?,
-            false => check_admitted(&status.cluster_status, self.timeout)?,
+        if is_first {
+            status.check_reached(self.timeout)?
+        } else {
+            check_admitted(&status.cluster_status, self.timeout)?
         }
         // The leader records the writes, whichever node is shown.
         let news = self.tail.read(&self.client, &status.cluster_status, &[]);
         let mut news = news.await?;
         let leader = status.leader().cloned();
         let is_known = |leader: &NodeStatus| !is_first && self.tail.is_recorded(&leader.name);
-        let writes = match leader.as_ref().is_some_and(is_known) {
-            true => Some(self.meter.add(Instant::now(), &news.story.entries)),
-            false => None,
+        let writes = if leader.as_ref().is_some_and(is_known) {
+            Some(self.meter.add(Instant::now(), &news.story.entries))
+        } else {
+            None
         };
         let mut events = news.story.entries;
         events.retain(|entry| !entry.record.event.is_routine());

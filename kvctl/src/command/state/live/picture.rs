@@ -142,9 +142,10 @@ fn row(node: &NodeReport, look: &Look) -> Vec<String> {
         }
     };
     let behind = look.leader.as_ref().and_then(|leader| {
-        let matched = match leader.name == status.name {
-            true => leader.last_index,
-            false => *leader.match_index.get(&status.name)?,
+        let matched = if leader.name == status.name {
+            leader.last_index
+        } else {
+            *leader.match_index.get(&status.name)?
         };
         Some(leader.last_index.saturating_sub(matched))
     });

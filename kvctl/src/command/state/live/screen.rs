@@ -83,14 +83,15 @@ impl Screen {
     }
 
     fn put_bold(&self, frame: &mut Vec<u8>, line: &Line) -> io::Result<()> {
-        match self.colours {
-            false => queue!(frame, Print(&line.text)),
-            true => queue!(
+        if !self.colours {
+            queue!(frame, Print(&line.text))
+        } else {
+            queue!(
                 frame,
                 SetAttribute(Attribute::Bold),
                 Print(&line.text),
                 SetAttribute(Attribute::Reset)
-            ),
+            )
         }
     }
 }
@@ -140,9 +141,10 @@ fn input_of(event: &Event) -> Input {
     let is_control = key.modifiers.contains(KeyModifiers::CONTROL);
     let is_end = matches!(key.code, KeyCode::Char('q' | 'Q') | KeyCode::Esc)
         || is_control && matches!(key.code, KeyCode::Char('c' | 'd'));
-    match is_end && key.kind == KeyEventKind::Press {
-        true => Input::Quit,
-        false => Input::Redraw,
+    if is_end && key.kind == KeyEventKind::Press {
+        Input::Quit
+    } else {
+        Input::Redraw
     }
 }
 

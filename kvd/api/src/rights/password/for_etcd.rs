@@ -45,7 +45,8 @@ impl PasswordHash {
 
     /// Reads `$2a$COST$...`. The result accepts no token until it is [completed](PasswordHash::completed).
     pub fn from_bcrypt(text: &str) -> Option<PasswordHash> {
-        let ["", "2a" | "2b" | "2y", cost, digits] = Vec::from_iter(text.splitn(4, '$'))[..] else {
+        let ["", "2a" | "2b" | "2y", cost, digits] = text.splitn(4, '$').collect::<Vec<_>>()[..]
+        else {
             return None;
         };
         let cost = cost.parse().ok().filter(|it| BCRYPT_COSTS.contains(it))?;

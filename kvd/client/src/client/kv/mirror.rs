@@ -170,9 +170,10 @@ impl Follower {
             return Ok(false);
         };
         let has_failed = self.state.borrow().failure.is_some();
-        let followed = match has_failed {
-            true => self.catch_up(&mut watch).await,
-            false => watch.next().await.map(|revision| self.apply(revision)),
+        let followed = if has_failed {
+            self.catch_up(&mut watch).await
+        } else {
+            watch.next().await.map(|revision| self.apply(revision))
         };
         // Only the history is gone. The keys can be read.
         if !matches!(

@@ -77,9 +77,8 @@ fn full() -> Act {
 #[tokio::test(start_paused = true)]
 async fn new_watch_tries_other_nodes_and_is_refused_only_by_all() {
     for (free, is_taken) in [("n3", true), ("none", false)] {
-        let script = move |name: &str, _: &RequestFrame, _: &mut Seen| match name == free {
-            true => change(),
-            false => full(),
+        let script = move |name: &str, _: &RequestFrame, _: &mut Seen| {
+            if name == free { change() } else { full() }
         };
         let nodes = nodes(&["n1", "n2", "n3"], script).with_history();
         let (client, _) = nodes.client(&["n1"], |_| {});

@@ -18,9 +18,10 @@ impl Word {
 
     /// The prefix that the word stands for, if it ends with a star outside of quotes.
     pub(super) fn prefix(&self) -> Option<&[u8]> {
-        match self.is_quoted {
-            true => self.is_quoted_prefix.then_some(&self.bytes),
-            false => self.bytes.strip_suffix(b"*"),
+        if self.is_quoted {
+            self.is_quoted_prefix.then_some(&self.bytes)
+        } else {
+            self.bytes.strip_suffix(b"*")
         }
     }
 }
@@ -100,9 +101,10 @@ fn split_at_quotes(text: &[u8]) -> impl Iterator<Item = &[u8]> {
 pub(super) fn join(bytes: &[u8]) -> String {
     let text = crate::text::escape::escape(bytes);
     let is_plain = |byte: &u8| byte.is_ascii_graphic() && !b"\"'#*\\=<>!".contains(byte);
-    match !bytes.is_empty() && !bytes.ends_with(b";") && bytes.iter().all(is_plain) {
-        true => text,
-        false => format!("\"{}\"", text.replace('"', "\\\"")),
+    if !bytes.is_empty() && !bytes.ends_with(b";") && bytes.iter().all(is_plain) {
+        text
+    } else {
+        format!("\"{}\"", text.replace('"', "\\\""))
     }
 }
 

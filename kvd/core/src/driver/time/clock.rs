@@ -55,12 +55,13 @@ impl Clock {
         {
             return;
         }
-        let command = match guards {
-            true => Command::Guard {
+        let command = if guards {
+            Command::Guard {
                 unix_ms,
                 closes_http,
-            },
-            false => Command::Clock { unix_ms },
+            }
+        } else {
+            Command::Clock { unix_ms }
         };
         // The core refuses during a transfer, or while too much is uncommitted. It refuses the
         // changes then too.

@@ -51,9 +51,10 @@ pub(crate) async fn revoke(
 pub(crate) async fn get(call: &Call, AuthRole { role }: AuthRole) -> Result<Answer, Status> {
     let view = call.view(false).await?;
     let own = view.store.rights().of(call.who()).roles;
-    let operation = match own.is_some_and(|own| own.contains_key(&role)) {
-        true => Operation::Status,
-        false => Operation::ManageRights,
+    let operation = if own.is_some_and(|own| own.contains_key(&role)) {
+        Operation::Status
+    } else {
+        Operation::ManageRights
     };
     call.authorize(&view, Access::new(operation, None))?;
     Listing::PermissionsOf { role }.answer(call, &view).await

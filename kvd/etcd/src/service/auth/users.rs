@@ -19,9 +19,10 @@ pub(crate) async fn add(call: &Call, request: AuthUserAddRequest) -> Result<Answ
     if request.name.is_empty() {
         return Err(Error::UserEmpty.into());
     }
-    let password = match request.options.is_some_and(|it| it.no_password) {
-        true => None,
-        false => hash(call, &request.password, &request.hashed_password).await?,
+    let password = if request.options.is_some_and(|it| it.no_password) {
+        None
+    } else {
+        hash(call, &request.password, &request.hashed_password).await?
     };
     let user = request.name;
     change(call, RightsChange::AddUser { user, password }).await
@@ -76,9 +77,10 @@ pub(crate) async fn revoke(
 /// A user may read itself.
 pub(crate) async fn get(call: &Call, request: AuthName) -> Result<Answer, Status> {
     let (view, who) = (call.view(false).await?, call.who());
-    let operation = match who.role == Role::Client && who.user() == request.name {
-        true => Operation::Status,
-        false => Operation::ManageRights,
+    let operation = if who.role == Role::Client && who.user() == request.name {
+        Operation::Status
+    } else {
+        Operation::ManageRights
     };
     call.authorize(&view, Access::new(operation, None))?;
     let user = request.name;

@@ -175,9 +175,10 @@ impl Options {
     /// The most keys that a sort looks at. With a target but no order, etcd cuts the range to one
     /// key more than the limit before it sorts.
     fn sorted_max(&self) -> u64 {
-        match self.order == SortOrder::None && !self.is_filtered() {
-            true => self.limit.saturating_add(1),
-            false => u64::MAX,
+        if self.order == SortOrder::None && !self.is_filtered() {
+            self.limit.saturating_add(1)
+        } else {
+            u64::MAX
         }
     }
 
@@ -297,9 +298,10 @@ impl Selected {
 
 impl List for Selected {
     fn write<'a>(&'a self, out: &'a mut Out<'_>) -> BoxFuture<'a, Result<bool, Status>> {
-        match self.options.is_sorted() {
-            true => Box::pin(self.write_sorted(out)),
-            false => Box::pin(self.write_in_order(out)),
+        if self.options.is_sorted() {
+            Box::pin(self.write_sorted(out))
+        } else {
+            Box::pin(self.write_in_order(out))
         }
     }
 }

@@ -167,9 +167,10 @@ impl<'a> Report<'a> {
             for op in ops {
                 responses.push(self.step(op).await?);
             }
-            let header = match is_whole {
-                true => self.header(true),
-                false => Some(ResponseHeader::default()),
+            let header = if is_whole {
+                self.header(true)
+            } else {
+                Some(ResponseHeader::default())
             };
             let head = TxnResponse {
                 header,

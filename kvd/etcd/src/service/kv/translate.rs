@@ -129,9 +129,10 @@ pub(super) fn range(request: &RangeRequest) -> Result<Span, Error> {
 }
 
 fn span(key: &Bytes, range_end: &Bytes) -> Result<Span, Error> {
-    match key.is_empty() {
-        true => Err(Error::EmptyKey),
-        false => Ok(keys::span(key.clone(), range_end.clone())),
+    if key.is_empty() {
+        Err(Error::EmptyKey)
+    } else {
+        Ok(keys::span(key.clone(), range_end.clone()))
     }
 }
 

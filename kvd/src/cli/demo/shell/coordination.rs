@@ -45,9 +45,10 @@ impl Shell {
         let transaction = transaction::parse(text.as_bytes()).map_err(|error| error.why)?;
         let run = self.client.run_transaction(transaction);
         let result = self.wait_for(run)?.map_err(|error| error.to_string())?;
-        let held = match result.succeeded {
-            true => "all conditions hold",
-            false => "a condition does not hold",
+        let held = if result.succeeded {
+            "all conditions hold"
+        } else {
+            "a condition does not hold"
         };
         say!("{held}, revision {}", result.revision);
         output::write(&Text::new(Tone::Plain, transaction::result_text(&result)));

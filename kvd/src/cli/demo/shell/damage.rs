@@ -18,9 +18,10 @@ impl Shell {
         let file = file.file_name().unwrap_or_default().to_string_lossy();
         say!(Warning: "a bit of entry {index} of {name} is flipped, in {file} at {offset}");
         let node = self.cluster.node(name)?;
-        match node.is_running() {
-            true => say!("{name} checks its log in the background; scrub {name} checks it at once"),
-            false => say!("{name} checks its log when it starts: restart {name}"),
+        if node.is_running() {
+            say!("{name} checks its log in the background; scrub {name} checks it at once")
+        } else {
+            say!("{name} checks its log when it starts: restart {name}")
         }
         self.cluster.repairs().follow(name, node.log_dir(), index);
         Ok(())

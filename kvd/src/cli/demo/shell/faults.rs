@@ -106,9 +106,10 @@ impl Shell {
             .change_faults(|faults| faults.delay(node, other, delay));
         let link = format!("messages between {node} and {other}");
         let time = format_duration(delay);
-        match delay.is_zero() {
-            true => say!(Good: "{link} have no added delay"),
-            false => say!(Warning: "{link} are delayed by {time} in each direction"),
+        if delay.is_zero() {
+            say!(Good: "{link} have no added delay")
+        } else {
+            say!(Warning: "{link} are delayed by {time} in each direction")
         }
         Ok(())
     }
@@ -127,9 +128,10 @@ impl Shell {
         self.cluster
             .change_faults(|faults| faults.slow_disk(node, delay));
         let time = format_duration(delay);
-        match delay.is_zero() {
-            true => say!(Good: "the disk of {node} runs at full speed"),
-            false => say!(Warning: "the log of {node} waits {time} before each sync"),
+        if delay.is_zero() {
+            say!(Good: "the disk of {node} runs at full speed")
+        } else {
+            say!(Warning: "the log of {node} waits {time} before each sync")
         }
         Ok(())
     }
@@ -154,9 +156,10 @@ impl Shell {
     fn check_pair(&self, a: &str, b: &str) -> Result<(), String> {
         self.cluster.node(a)?;
         self.cluster.node(b)?;
-        match a == b {
-            true => Err(format!("{a} has no link to itself")),
-            false => Ok(()),
+        if a == b {
+            Err(format!("{a} has no link to itself"))
+        } else {
+            Ok(())
         }
     }
 }

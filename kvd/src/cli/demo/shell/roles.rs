@@ -70,9 +70,10 @@ impl Shell {
     pub(super) fn execute_with_roles(&mut self, mut line: Line) -> Result<super::Flow, String> {
         let effect = Effect::of(&line);
         let mut names = line.nodes_mut();
-        let leader = match names.iter().any(|name| self.role_in(name).is_some()) {
-            true => self.settled_leader().or_else(|| self.leader()),
-            false => effect.and_then(|_| self.leader()),
+        let leader = if names.iter().any(|name| self.role_in(name).is_some()) {
+            self.settled_leader().or_else(|| self.leader())
+        } else {
+            effect.and_then(|_| self.leader())
         };
         let leader = leader.map(|status| status.name);
         for place in 0..names.len() {
@@ -153,9 +154,10 @@ impl Shell {
             .retain(|it| it.fault != fault || !nodes.contains(&it.node));
         if let Effect::Begins(_) = effect {
             self.struck.extend(nodes.into_iter().map(|node| {
-                let role = match Some(node.as_str()) == leader {
-                    true => Role::Leader,
-                    false => Role::Follower,
+                let role = if Some(node.as_str()) == leader {
+                    Role::Leader
+                } else {
+                    Role::Follower
                 };
                 Struck { node, role, fault }
             }));

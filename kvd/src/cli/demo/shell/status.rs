@@ -98,9 +98,10 @@ fn print_health(health: &Health) {
 }
 
 fn why_silent(node: &DemoNode) -> &'static str {
-    match node.is_paused() {
-        true => "paused",
-        false => "stopped",
+    if node.is_paused() {
+        "paused"
+    } else {
+        "stopped"
     }
 }
 

@@ -78,9 +78,10 @@ impl Shell {
         let nodes = self.node_names().join(", ");
         let term = leader.term;
         let entries = counted(leader.commit_index, "entry");
-        let (tone, word) = match is_told {
-            true => (Tone::Good, "The"),
-            false => (Tone::Warning, "The story failed, and the"),
+        let (tone, word) = if is_told {
+            (Tone::Good, "The")
+        } else {
+            (Tone::Warning, "The story failed, and the")
         };
         let end = format!(
             "\n{word} cluster is healthy: {} leads term {term}, and {nodes} each have {entries}.",

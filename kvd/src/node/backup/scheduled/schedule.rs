@@ -177,9 +177,10 @@ impl Schedule {
     /// The hook gets the files in their order. If it fails for the oldest, it gets the newest, so
     /// that one file that it never takes does not hold up all later ones.
     fn next_for_hook(&self) -> Option<&str> {
-        match self.is_oldest_stuck {
-            true => self.waiting().last(),
-            false => self.waiting().next(),
+        if self.is_oldest_stuck {
+            self.waiting().last()
+        } else {
+            self.waiting().next()
         }
     }
 

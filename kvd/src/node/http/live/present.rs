@@ -58,9 +58,10 @@ impl Sight<'_> {
     fn doubt(&self) -> String {
         let node = self.node;
         let mut others = self.survey.members.keys().filter(|name| *name != node);
-        let whom = match others.all(|name| self.is_silent(name)) {
-            true => "no other member",
-            false => "no majority",
+        let whom = if others.all(|name| self.is_silent(name)) {
+            "no other member"
+        } else {
+            "no majority"
         };
         format!(
             "{node} reaches {whom}: either the others are down, or {node} is cut off and they go \

@@ -110,9 +110,10 @@ impl View {
     fn records_of(&self, name: &str, gathered: Gathered) -> NodeRecords {
         let (mut records, ahead_us) = (gathered.records, gathered.ahead_us);
         if records.is_empty() {
-            let why = match name == self.node {
-                true => "its recorder is turned off",
-                false => "it is out of reach, or its recorder is turned off",
+            let why = if name == self.node {
+                "its recorder is turned off"
+            } else {
+                "it is out of reach, or its recorder is turned off"
             };
             return NodeRecords::missing(name, why);
         }

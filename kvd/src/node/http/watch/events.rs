@@ -89,9 +89,10 @@ impl Events {
             return String::new();
         }
         let why = why.trim_end().replace(['\n', '\r'], " ");
-        match self.is_event_source {
-            true => format!("event: end\ndata: {why}\nretry: {RETRY_MS}\n\n"),
-            false => format!("event: end\ndata: {why}\n\n"),
+        if self.is_event_source {
+            format!("event: end\ndata: {why}\nretry: {RETRY_MS}\n\n")
+        } else {
+            format!("event: end\ndata: {why}\n\n")
         }
     }
 }

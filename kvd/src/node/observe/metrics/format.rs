@@ -17,9 +17,10 @@ impl Format {
     /// OpenMetrics if an `Accept` header names it, and does not prefer the other format.
     pub(crate) fn accepted(accept: &str) -> Format {
         let open = quality(accept, "application/openmetrics-text");
-        match open > 0.0 && open >= quality(accept, "text/plain") {
-            true => Format::OpenMetrics,
-            false => Format::Prometheus,
+        if open > 0.0 && open >= quality(accept, "text/plain") {
+            Format::OpenMetrics
+        } else {
+            Format::Prometheus
         }
     }
 

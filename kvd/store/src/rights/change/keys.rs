@@ -17,7 +17,7 @@ impl Draft<'_> {
     pub(super) fn begin_guard(&mut self) -> &mut Guard {
         if self.table.guard.is_none() {
             self.table.guard = Some(Guard::default());
-            for who in Vec::from_iter(self.table.denied.keys().cloned()) {
+            for who in self.table.denied.keys().cloned().collect::<Vec<_>>() {
                 self.follow_denial(&who);
             }
         }

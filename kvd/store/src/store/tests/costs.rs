@@ -55,9 +55,12 @@ impl Writer {
 }
 
 fn keys(count: u64, key_bytes: usize, is_random: bool) -> Vec<Bytes> {
-    let number = |it: u64| match is_random {
-        true => content_hash(&it.to_le_bytes()),
-        false => it,
+    let number = |it: u64| {
+        if is_random {
+            content_hash(&it.to_le_bytes())
+        } else {
+            it
+        }
     };
     let key = |it| format!("{:0key_bytes$x}", number(it)).into();
     (0..count).map(key).collect()

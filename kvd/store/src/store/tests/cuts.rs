@@ -48,7 +48,10 @@ impl Watched {
     fn write(&mut self, command: impl Into<Command>) {
         let revision = self.apply(command).revision;
         let items = self.store.query(&RangeQuery::new(KeyRange::All)).items;
-        let keys = BTreeMap::from_iter(items.into_iter().map(|it| (it.key, it.mod_revision)));
+        let keys: BTreeMap<_, _> = items
+            .into_iter()
+            .map(|it| (it.key, it.mod_revision))
+            .collect();
         let written = keys
             .iter()
             .filter(|(key, at)| self.keys.get(*key) != Some(at));
@@ -76,7 +79,7 @@ impl Watched {
         let answer = self.store.changes(&query).ok()?;
         assert!(answer.next.revision > self.store.revision());
         let changes = answer.changes.into_iter();
-        let mut all = Vec::from_iter(changes.map(|it| (it.revision, it.key)));
+        let mut all: Vec<_> = changes.map(|it| (it.revision, it.key)).collect();
         all.sort();
         Some(all)
     }
@@ -85,7 +88,7 @@ impl Watched {
     fn check(&self, range: &KeyRange, from: u64) -> bool {
         let span = Span::from(range);
         let is_wanted = |(revision, key): &&(u64, Bytes)| *revision >= from && span.contains(key);
-        let mut wanted = Vec::from_iter(self.changes.iter().filter(is_wanted).cloned());
+        let mut wanted: Vec<_> = self.changes.iter().filter(is_wanted).cloned().collect();
         wanted.sort();
         let oldest = self.store.oldest_change();
         let has_missed = wanted.first().is_some_and(|(at, _)| *at < oldest);
@@ -100,7 +103,11 @@ impl Watched {
     /// The dropped changes are known if all are puts of the first revision.
     fn check_rebuilt(&self, span: &Span, from: u64, wanted: &[(u64, Bytes)]) {
         let oldest = self.store.oldest_change();
-        let dropped = Vec::from_iter(wanted.iter().filter(|(at, _)| *at < oldest).cloned());
+        let dropped: Vec<_> = wanted
+            .iter()
+            .filter(|(at, _)| *at < oldest)
+            .cloned()
+            .collect();
         let is_known = |change: &(u64, Bytes)| change.0 == from && !self.deletions.contains(change);
         let is_provable = from >= self.floor && dropped.iter().all(is_known);
         let steps = self
@@ -108,7 +115,7 @@ impl Watched {
             .visit_cut(span, from)
             .filter_map(Result::transpose);
         let found = steps.map(|step| Some((from, Bytes::copy_from_slice(step.ok()?.key))));
-        assert_eq!(Option::from_iter(found), is_provable.then_some(dropped));
+        assert_eq!(found.collect::<Option<_>>(), is_provable.then_some(dropped));
     }
 
     /// Does one of the things that raise the floor.

@@ -175,7 +175,7 @@ fn cluster_ends_the_oldest_sessions_but_no_recent_one() {
         done(cluster.send(&Write::internal(Command::EndSessions { keep })));
         let sessions = cluster.replicas[0].sessions();
         let names = (1..=3).filter(|name| sessions.has_named(*name, owner.borrowed()));
-        assert_eq!(Vec::from_iter(names), left);
+        assert_eq!(names.collect::<Vec<_>>(), left);
         assert!(!sessions.has_named(1, of_admin.principal.borrowed()));
     }
 }

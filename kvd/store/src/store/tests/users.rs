@@ -101,7 +101,7 @@ fn assert_limit(before: Vec<RightsChange>, limit: usize, change: impl Fn(usize) 
 
 #[test]
 fn each_limit_can_be_reached_and_not_crossed() {
-    let roles = |count| Vec::from_iter((0..count).map(role).chain([user("u")]));
+    let roles = |count| (0..count).map(role).chain([user("u")]).collect::<Vec<_>>();
     let key = |number: usize| Span::Key(number.to_string().into());
     assert_limit(Vec::new(), rights::USERS_MAX, user);
     assert_limit(Vec::new(), rights::ROLES_MAX, role);

@@ -62,9 +62,10 @@ impl Scale {
 
     fn fold_if_long(&mut self, course: &Course, from_us: i64, to_us: i64) {
         let mut outages = course.outages.iter();
-        let limit = match outages.any(|it| it.from_us <= from_us && to_us <= it.to_us) {
-            true => QUIET_OUTAGE_HEIGHT_MAX,
-            false => QUIET_HEIGHT_MAX,
+        let limit = if outages.any(|it| it.from_us <= from_us && to_us <= it.to_us) {
+            QUIET_OUTAGE_HEIGHT_MAX
+        } else {
+            QUIET_HEIGHT_MAX
         };
         if (to_us - from_us) as f64 * self.per_us > limit {
             self.extend(from_us + (KEPT.0 / self.per_us) as i64, false);
@@ -74,9 +75,10 @@ impl Scale {
 
     fn extend(&mut self, to_us: i64, is_folded: bool) {
         let last = self.stretches[self.stretches.len() - 1];
-        let height = match is_folded {
-            true => FOLD_HEIGHT,
-            false => (to_us - last.to_us) as f64 * self.per_us,
+        let height = if is_folded {
+            FOLD_HEIGHT
+        } else {
+            (to_us - last.to_us) as f64 * self.per_us
         };
         self.stretches.push(Stretch {
             from_us: last.to_us,

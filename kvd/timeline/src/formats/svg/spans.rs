@@ -29,9 +29,12 @@ pub(super) fn style_of(trouble: Trouble) -> &'static str {
 impl Picture<'_> {
     pub(super) fn lanes(&self) -> String {
         let whole = (self.scale.top(), self.scale.bottom());
-        let lane = |lane: usize| match self.story.lacks_records(lane) {
-            true => span("lane unknown", self.x(lane), 2.0, whole, ""),
-            false => span("lane", self.x(lane), 2.0, whole, ""),
+        let lane = |lane: usize| {
+            if self.story.lacks_records(lane) {
+                span("lane unknown", self.x(lane), 2.0, whole, "")
+            } else {
+                span("lane", self.x(lane), 2.0, whole, "")
+            }
         };
         (0..self.story.lanes.len()).map(lane).collect()
     }

@@ -228,9 +228,12 @@ impl Model for KeyModel {
     fn is_out_of_reach(&self, state: &KeyState, _: &KeyOp, answer: &KeyAnswer) -> bool {
         let least = state.revision.least();
         let seen = stamp(answer).revision;
-        seen.is_some_and(|seen| match is_change(answer) {
-            true => seen <= least,
-            false => seen < least,
+        seen.is_some_and(|seen| {
+            if is_change(answer) {
+                seen <= least
+            } else {
+                seen < least
+            }
         })
     }
 

@@ -126,9 +126,10 @@ fn key(rng: &mut StdRng) -> Bytes {
 }
 
 fn value(rng: &mut StdRng) -> Bytes {
-    match rng.random_ratio(1, 60) {
-        true => vec![b'x'; LARGE_BYTES].into(),
-        false => pick(&VALUES, rng).into(),
+    if rng.random_ratio(1, 60) {
+        vec![b'x'; LARGE_BYTES].into()
+    } else {
+        pick(&VALUES, rng).into()
     }
 }
 

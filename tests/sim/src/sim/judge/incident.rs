@@ -63,9 +63,10 @@ impl Blow {
 impl Trial {
     /// Hits the latest leader. With `may_miss` it is another node in every second case.
     pub(super) fn strike(&mut self, blow: Blow, may_miss: bool) -> Result<(), Violation> {
-        let node = match may_miss && self.rng.random() {
-            true => self.rng.random_range(0..self.world.nodes()),
-            false => self.truth.last_leader(),
+        let node = if may_miss && self.rng.random() {
+            self.rng.random_range(0..self.world.nodes())
+        } else {
+            self.truth.last_leader()
         };
         let ms = self.rng.random_range(TIMEOUT_MS / 2..3_000);
         let others = self.others(node);

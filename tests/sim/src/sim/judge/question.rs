@@ -61,9 +61,10 @@ impl Trial {
 
     fn story(&self, began: Us, question: Question) -> Story {
         let is_old = question == Question::OldRelease;
-        let from = match question == Question::RecordsRemoved {
-            true => began,
-            false => began.saturating_sub(CONTEXT_US),
+        let from = if question == Question::RecordsRemoved {
+            began
+        } else {
+            began.saturating_sub(CONTEXT_US)
         };
         let mut nodes = Vec::new();
         // Any clock may be the one that the others are corrected to, so the window is wide.
@@ -89,9 +90,10 @@ impl Trial {
             .cloned();
         NodeRecords {
             node: node::name(place),
-            records: match is_old {
-                true => records.filter_map(as_of_older_release).collect(),
-                false => records.collect(),
+            records: if is_old {
+                records.filter_map(as_of_older_release).collect()
+            } else {
+                records.collect()
             },
             gaps: Vec::new(),
         }

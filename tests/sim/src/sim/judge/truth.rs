@@ -163,9 +163,10 @@ impl Truth {
         let active: Vec<&Work> = self.works.iter().filter(is_active).collect();
         let cause = |work: &&Work| {
             let is_absence = matches!(work.cause, Cause::Crash | Cause::Stop | Cause::Pause);
-            match work.node == old.leader || work.cause == Cause::Cut {
-                true => Some(work.cause),
-                false => is_absence.then_some(Cause::MajorityDown),
+            if work.node == old.leader || work.cause == Cause::Cut {
+                Some(work.cause)
+            } else {
+                is_absence.then_some(Cause::MajorityDown)
             }
         };
         let mut causes: Vec<Cause> = active.iter().filter_map(cause).collect();

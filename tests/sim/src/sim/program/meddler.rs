@@ -24,9 +24,10 @@ pub(in crate::sim) struct Meddler {
 
 impl Meddler {
     pub(in crate::sim) fn new(rng: &mut StdRng) -> Meddler {
-        let ask = match rng.random_ratio(2, 3) {
-            true => Ask::Queue,
-            false => Ask::Leases,
+        let ask = if rng.random_ratio(2, 3) {
+            Ask::Queue
+        } else {
+            Ask::Leases
         };
         Meddler { ask }
     }

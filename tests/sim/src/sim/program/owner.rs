@@ -47,10 +47,11 @@ impl Program for Owner {
         };
         self.lease = Some(promise.lease);
         let ttl_us = self.ttl_ms * 1_000;
-        match rng.random_ratio(1, 4) {
+        if rng.random_ratio(1, 4) {
             // The renewal races with the end of the lease.
-            true => rng.random_range(ttl_us * 9 / 10..ttl_us * 11 / 10),
-            false => ttl_us / 3,
+            rng.random_range(ttl_us * 9 / 10..ttl_us * 11 / 10)
+        } else {
+            ttl_us / 3
         }
     }
 }

@@ -62,9 +62,10 @@ impl World {
             let Some((place, id, request)) = asked else {
                 continue;
             };
-            match self.nodes[place].is_live() {
-                true => self.send_for_actor(number, place, id, request)?,
-                false => self.actors[number].refused(self.now),
+            if self.nodes[place].is_live() {
+                self.send_for_actor(number, place, id, request)?
+            } else {
+                self.actors[number].refused(self.now)
             }
         }
         Ok(())

@@ -131,9 +131,10 @@ impl World {
 
     /// Lets the helper thread apply an entry. Few take long, so that the node keeps up.
     fn apply_heavy(&mut self, place: Place, order: ApplyOrder) {
-        let longest_us = match self.rng.random_ratio(1, 50) {
-            true => self.scenario.helper_ms * 1_000,
-            false => 1_000,
+        let longest_us = if self.rng.random_ratio(1, 50) {
+            self.scenario.helper_ms * 1_000
+        } else {
+            1_000
         };
         let at = self.now + self.rng.random_range(0..=longest_us);
         self.counts.heavy += 1;
@@ -395,8 +396,9 @@ impl World {
 /// each of its entries begins a segment.
 fn excess_bytes(entries: &[Entry]) -> u64 {
     let sizes = entries.iter().map(|entry| entry.payload.len() as u64);
-    match sizes.clone().any(|bytes| bytes > LOG.payload_bytes_max()) {
-        true => sizes.map(|bytes| bytes + LOG.segment_bytes).sum(),
-        false => 0,
+    if sizes.clone().any(|bytes| bytes > LOG.payload_bytes_max()) {
+        sizes.map(|bytes| bytes + LOG.segment_bytes).sum()
+    } else {
+        0
     }
 }

@@ -92,9 +92,10 @@ impl World {
         connection: Option<u64>,
         present: Option<Incarnation>,
     ) -> Result<(), Violation> {
-        match self.links.connection(place, peer) == connection {
-            true => self.handle_link(place, peer, present),
-            false => Ok(()),
+        if self.links.connection(place, peer) == connection {
+            self.handle_link(place, peer, present)
+        } else {
+            Ok(())
         }
     }
 

@@ -174,12 +174,13 @@ impl World {
         self.timeline.note(self.now, host, &text);
         let has_waited = visit.since < self.now;
         let could_answer = |since: Us| !has_waited || since + ANSWERS_WITHIN_US <= self.now;
-        match visit.reached_since.is_some_and(could_answer) {
-            false => Ok(()),
-            true => Err(Violation {
+        if !visit.reached_since.is_some_and(could_answer) {
+            Ok(())
+        } else {
+            Err(Violation {
                 rule: "no copy gets a link while its original can be reached",
                 text: format!("{} {text}", node::name(host)),
-            }),
+            })
         }
     }
 

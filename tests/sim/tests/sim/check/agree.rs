@@ -174,9 +174,10 @@ fn action_and_answer() -> impl Strategy<Value = (Action, KeyAnswer)> {
         Just((Action::Delete, KeyAnswer::NothingRemoved)),
         (value(), value(), any::<bool>()).prop_map(|(from, value, differs)| {
             let expect = Expect::Value(from);
-            let answer = match differs {
-                true => KeyAnswer::Differs,
-                false => KeyAnswer::Set(Stamp::default()),
+            let answer = if differs {
+                KeyAnswer::Differs
+            } else {
+                KeyAnswer::Set(Stamp::default())
             };
             (Action::CompareAndSet { expect, value }, answer)
         }),

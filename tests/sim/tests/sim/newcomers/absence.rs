@@ -38,7 +38,7 @@ impl World {
     /// Whether exactly `running` nodes run, and each lists all five voters. A fault during a
     /// promotion may cost the quorum.
     fn is_settled(&self, running: usize) -> bool {
-        let nodes = Vec::from_iter(self.machines.iter().flat_map(|it| &it.node));
+        let nodes: Vec<_> = self.machines.iter().flat_map(|it| &it.node).collect();
         let mut configurations = nodes.iter().map(|it| it.driver.node().configuration());
         nodes.len() == running
             && self.level_voters() == running

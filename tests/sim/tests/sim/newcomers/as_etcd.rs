@@ -80,7 +80,12 @@ impl World {
         else {
             return;
         };
-        let listed = Vec::from_iter(leader.driver.members().into_iter().map(|it| it.address));
+        let listed: Vec<_> = leader
+            .driver
+            .members()
+            .into_iter()
+            .map(|it| it.address)
+            .collect();
         for found in &listed {
             assert!(
                 (0..LISTED)

@@ -528,6 +528,10 @@ impl World {
             }
             None => format!("{:?}", it.newcomer.as_ref().map(|it| &it.0)),
         };
-        Vec::from_iter(self.machines.iter().map(line)).join("\n")
+        self.machines
+            .iter()
+            .map(line)
+            .collect::<Vec<_>>()
+            .join("\n")
     }
 }

@@ -176,7 +176,10 @@ fn essence(value: &Value) -> Value {
     };
     match value {
         Value::Number(_) => Value::Null,
-        Value::String(text) => Vec::from_iter(text.split(' ').filter(is_common))
+        Value::String(text) => text
+            .split(' ')
+            .filter(is_common)
+            .collect::<Vec<_>>()
             .join(" ")
             .into(),
         Value::Array(items) => {

@@ -175,9 +175,10 @@ fn close_revokes_what_was_dropped() {
     run(one_node(), async |cluster, kv| {
         for is_lock in [false, true] {
             let ending = Kv::new(client_options(cluster, PATIENCE))?;
-            match is_lock {
-                true => drop(ending.lock("job", "", LONG).await?),
-                false => drop(ending.lease(LONG).await?),
+            if is_lock {
+                drop(ending.lock("job", "", LONG).await?)
+            } else {
+                drop(ending.lease(LONG).await?)
             }
             tokio::join!(ending.close(), ending.close());
             while !kv.client().leases(0, 1).await?.0.is_empty() {}

@@ -28,9 +28,10 @@ fn is_written(dir: &Path, text: &str) -> bool {
     let entries = std::fs::read_dir(dir).expect("a directory");
     entries.flatten().map(|entry| entry.path()).any(|path| {
         let has_it = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).contains(text);
-        match path.is_dir() {
-            true => is_written(&path, text),
-            false => path.is_file() && std::fs::read(&path).is_ok_and(has_it),
+        if path.is_dir() {
+            is_written(&path, text)
+        } else {
+            path.is_file() && std::fs::read(&path).is_ok_and(has_it)
         }
     })
 }

@@ -46,7 +46,7 @@ fn write_during_the_copy_stops_it_and_a_second_run_completes_it() {
     let (source, target) = (source(1), target());
     fill(&source, "a", 0..100, "128");
     let line = import_line(&source, "--rate 30");
-    let mut import = Background::start(target.kvctl_command(&Vec::from_iter(line.split(' '))));
+    let mut import = Background::start(target.kvctl_command(&line.split(' ').collect::<Vec<_>>()));
     eventually("the first key", || target.kvctl_line("get a0000").code == 0);
     import.send(Signal::STOP);
     target.kvctl_line("set a0099 ours").ok();
@@ -144,7 +144,7 @@ fn interrupted_import_tells_etcds_changes_from_deletions_in_the_cluster() {
     let (source, target) = (source(1), target());
     fill(&source, "a", 0..1_000, "128");
     let line = import_line(&source, "--rate 30");
-    let mut import = Background::start(target.kvctl_command(&Vec::from_iter(line.split(' '))));
+    let mut import = Background::start(target.kvctl_command(&line.split(' ').collect::<Vec<_>>()));
     eventually("the first key", || target.kvctl_line("get a0000").code == 0);
     import.send(Signal::TERM);
     import.end();

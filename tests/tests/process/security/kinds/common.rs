@@ -10,7 +10,10 @@ pub(super) fn leaked_key_stays_out_by_the_guide(mut site: Site) {
     site.restart();
 
     let guide = include_str!("../../../../../docs/guides/revoke.md");
-    let steps = Vec::from_iter(guide.lines().filter(|it| it.starts_with("kvctl ")));
+    let steps: Vec<_> = guide
+        .lines()
+        .filter(|it| it.starts_with("kvctl "))
+        .collect();
     let [revoke, "kvctl cert renew --file app.pem --new-key", allow] = steps[..] else {
         panic!("{steps:?}");
     };
@@ -51,7 +54,10 @@ pub(super) fn renewed_client_is_served_from_a_mounted_file(site: Site) {
     let saved = format!("\u{feff}{}{}", site.read(site.row.ca), old).replace('\n', "\r\n  ");
     site.write(
         "app.pem",
-        Vec::from_iter(saved.encode_utf16().flat_map(u16::to_le_bytes)),
+        saved
+            .encode_utf16()
+            .flat_map(u16::to_le_bytes)
+            .collect::<Vec<_>>(),
     );
     let get = format!("{} get k", site.kvctl_as("app"));
     site.ok(&get);

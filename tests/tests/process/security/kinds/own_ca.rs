@@ -167,7 +167,10 @@ fn trusted_certificate_that_is_no_ca_for_clients_signs_for_none() {
         }),
     ];
     let mut site = Site::start_with(OWN_CA, |site| {
-        let others = String::from_iter(signers.iter().map(|signer| &*signer.pem));
+        let others = signers
+            .iter()
+            .map(|signer| &*signer.pem)
+            .collect::<String>();
         let all = site.root.pem.clone() + &others;
         site.write("ca.crt", all);
         site.set("KVD_ETCD_CLIENT_CA", "ca.crt");

@@ -92,7 +92,9 @@ fn cross(end: End) {
         site.run("auth enable");
     }
     let proofs = std::iter::successors(Some(CERTIFICATE), |proof| row(*proof).1);
-    let proofs = Vec::from_iter(proofs.filter(|proof| row(*proof).0.contains(&end)));
+    let proofs: Vec<_> = proofs
+        .filter(|proof| row(*proof).0.contains(&end))
+        .collect();
     assert!(!proofs.is_empty(), "{end:?} ends no proof");
     let (mut holders, mut open) = (Vec::new(), Vec::new());
     for (number, proof) in proofs.into_iter().enumerate() {

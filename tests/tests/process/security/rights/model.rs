@@ -80,9 +80,10 @@ async fn try_one(
     rng: &mut StdRng,
     tried: &mut Tried,
 ) {
-    let lease = match act.needs_lease() {
-        true => Some(world.new_lease(matches!(act, Act::Held), rng).await),
-        false => None,
+    let lease = if act.needs_lease() {
+        Some(world.new_lease(matches!(act, Act::Held), rng).await)
+    } else {
+        None
     };
     let before = world.revision().await;
     if let Some(answer) = world

@@ -230,11 +230,15 @@ fn earlier_line_that_boots_first_halts_for_good() {
 
 /// Clients of kvd's own protocol and of HTTP go on at the other nodes. `leave` makes n1 useless.
 fn assert_clients_move_on(cluster: &mut Cluster, leave: impl FnOnce(&mut Cluster)) {
-    let endpoints =
-        Vec::from_iter(cluster.nodes.iter().map(|node| node.address.to_string())).join(",");
+    let endpoints = cluster
+        .nodes
+        .iter()
+        .map(|node| node.address.to_string())
+        .collect::<Vec<_>>()
+        .join(",");
     let start = |line: String| {
         let line = format!("{line} --endpoints {endpoints}");
-        Background::start(cluster.kvctl_command(&Vec::from_iter(line.split(' '))))
+        Background::start(cluster.kvctl_command(&line.split(' ').collect::<Vec<_>>()))
     };
     let grant = |ttl| {
         cluster

@@ -153,17 +153,15 @@ fn place(revoked: &RevokedClient) -> String {
 fn section<const N: usize>(head: &[&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
     let safe = |row: [String; N]| row.map(|cell| printable(cell.as_bytes())).to_vec();
     let rows: Vec<Vec<String>> = rows.map(safe).collect();
-    match rows.is_empty() {
-        true => String::new(),
-        false => format!("\n{}", table(head, &rows)),
+    if rows.is_empty() {
+        String::new()
+    } else {
+        format!("\n{}", table(head, &rows))
     }
 }
 
 fn role(is_admin: bool) -> &'static str {
-    match is_admin {
-        true => "admin",
-        false => "client",
-    }
+    if is_admin { "admin" } else { "client" }
 }
 
 fn or_dash(text: Option<&String>) -> String {

@@ -28,7 +28,11 @@ pub(in crate::command::admin::cert) async fn run(
     global: &Global,
     session: impl Fn() -> Result<Session, Fault>,
 ) -> Result<Answer, Fault> {
-    let before = Vec::from_iter(args.file.iter().map(|file| (file, owner_in(file))));
+    let before: Vec<_> = args
+        .file
+        .iter()
+        .map(|file| (file, owner_in(file)))
+        .collect();
     before
         .iter()
         .flat_map(|(_, facts)| facts)
@@ -59,11 +63,10 @@ pub(in crate::command::admin::cert) async fn run(
     if let Some(first) = &first {
         announce::own_successor(first, global).await;
     }
-    let renewals = Vec::from_iter(
-        before
-            .into_iter()
-            .filter_map(|(file, old)| Renewal::in_file(file, old)),
-    );
+    let renewals: Vec<_> = before
+        .into_iter()
+        .filter_map(|(file, old)| Renewal::in_file(file, old))
+        .collect();
     let printer = Printer::new(global);
     let new_keys = args
         .file
@@ -82,11 +85,10 @@ pub(in crate::command::admin::cert) async fn run(
 }
 
 fn old_keys_stay(fault: &Fault, all: &[Renewed], renewals: &[Renewal]) -> Fault {
-    let commands = Vec::from_iter(
-        renewals
-            .iter()
-            .map(|it| format!("kvctl cert revoke {}", it.old_key())),
-    );
+    let commands: Vec<_> = renewals
+        .iter()
+        .map(|it| format!("kvctl cert revoke {}", it.old_key()))
+        .collect();
     let fault = Fault::no(format!("the old key is not revoked: {}", fault.what));
     let help = format!("when that is solved, run {}", commands.join(" && "));
     all.iter()
@@ -135,8 +137,9 @@ fn node_in(file: &Path) -> Option<MemberAddress> {
 fn key_file_of(file: &Path) -> PathBuf {
     let beside = file.with_extension("key");
     let holds_key = fs::read(file).is_ok_and(|it| raft_net::pem::keys(&it).is_ok());
-    match holds_key && !beside.exists() {
-        true => file.to_owned(),
-        false => beside,
+    if holds_key && !beside.exists() {
+        file.to_owned()
+    } else {
+        beside
     }
 }

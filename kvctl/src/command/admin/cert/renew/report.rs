@@ -107,9 +107,10 @@ impl Renewed {
     /// Says how to replace an Ed25519 key in a file, if the certificate has one.
     pub(super) fn with_note_on_key(self) -> Renewed {
         let note = "its key is Ed25519, which some gRPC clients refuse; --new-key replaces it";
-        match self.outcome.as_ref().is_ok_and(|it| it.keeps_ed25519_key) {
-            true => self.with_note(note.to_owned()),
-            false => self,
+        if self.outcome.as_ref().is_ok_and(|it| it.keeps_ed25519_key) {
+            self.with_note(note.to_owned())
+        } else {
+            self
         }
     }
 

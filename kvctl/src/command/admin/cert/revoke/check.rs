@@ -23,12 +23,13 @@ pub(super) fn check_not_own(who: &str, files: Option<&CertificateFiles>) -> Resu
             "revoke it with the certificate of another administrator",
         ));
     }
-    match read_facts(&files.ca)?.iter().any(|it| it.has_serial(who)) {
-        false => Ok(()),
-        true => Err(refusal(
+    if !read_facts(&files.ca)?.iter().any(|it| it.has_serial(who)) {
+        Ok(())
+    } else {
+        Err(refusal(
             format!("{who} is the serial number of the CA"),
             "kvctl cert renew --authority replaces it",
-        )),
+        ))
     }
 }
 

@@ -50,9 +50,10 @@ impl Revoker<'_> {
         }
         entries.truncate(done);
         if !entries.is_empty() {
-            let verb = match self.args.dry_run {
-                true => "would copy",
-                false => "copied",
+            let verb = if self.args.dry_run {
+                "would copy"
+            } else {
+                "copied"
             };
             let names = printable(entries.join(", ").as_bytes());
             self.session.printer.note(format_args!(

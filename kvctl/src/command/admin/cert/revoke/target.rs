@@ -55,7 +55,10 @@ impl Target {
             },
         };
         let with_keys = known.all().filter(|it| it.name == *who && it.key.is_some());
-        let serials = Vec::from_iter(with_keys.map(|it| it.serial.as_str())).join(", ");
+        let serials = with_keys
+            .map(|it| it.serial.as_str())
+            .collect::<Vec<_>>()
+            .join(", ");
         if !serials.is_empty() {
             session.printer.note(format_args!(
                 "note: the keys of these serial numbers are known: {serials}"
@@ -153,8 +156,14 @@ impl Target {
         }
         if !self.open_ports.is_empty() {
             let why = "it needs no certificate at the etcd port; kvctl auth enable ends that";
-            self.gap =
-                Some(Vec::from_iter(self.gap.as_deref().into_iter().chain([why])).join("; and "));
+            self.gap = Some(
+                self.gap
+                    .as_deref()
+                    .into_iter()
+                    .chain([why])
+                    .collect::<Vec<_>>()
+                    .join("; and "),
+            );
         }
     }
 }

@@ -116,12 +116,13 @@ pub(super) fn flat(member: Member, report: &mut FileReport) -> Result<Pair, Inpu
 }
 
 fn not_flat(member: &Member, value: &Value) -> InputError {
-    let (kind, help) = match value.is_null() {
-        true => ("null", "write \"\" for an empty value, or remove the key"),
-        false => (
+    let (kind, help) = if value.is_null() {
+        ("null", "write \"\" for an empty value, or remove the key")
+    } else {
+        (
             "nested",
             "write it as a string; jq 'map_values(tostring)' does so for all values",
-        ),
+        )
     };
     let why = format!("the value of {} is {kind}", shown(member.name.as_bytes()));
     InputError::new(why).with_help(help).at(member.value.line)

@@ -91,9 +91,10 @@ impl Scanner {
             return Err(self.expected("a name in double quotes"));
         }
         let name = self.value()?.parse()?;
-        match self.take(b':')? {
-            true => Ok(name.as_str().unwrap_or_default().to_owned()),
-            false => Err(self.expected(":")),
+        if self.take(b':')? {
+            Ok(name.as_str().unwrap_or_default().to_owned())
+        } else {
+            Err(self.expected(":"))
         }
     }
 

@@ -217,9 +217,10 @@ fn clock_that_jumps_costs_at_most_one_backup_and_never_the_new_one() {
     for is_forward in [true, false] {
         let mut machine = Machine::after_a_good_week();
         let before = machine.names();
-        match is_forward {
-            true => machine.clock += year,
-            false => machine.clock -= year,
+        if is_forward {
+            machine.clock += year
+        } else {
+            machine.clock -= year
         }
         for _ in 0..10 {
             machine.restart();

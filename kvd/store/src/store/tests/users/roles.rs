@@ -27,7 +27,7 @@ fn spans() -> Vec<Span> {
 #[test]
 fn several_roles_allow_what_one_role_with_all_their_ranges_allows() {
     let spans = spans();
-    let mut asked = Vec::from_iter(spans.iter().map(Keys::from));
+    let mut asked: Vec<_> = spans.iter().map(Keys::from).collect();
     asked.extend(KEYS.map(|prefix| Keys::Prefix(prefix.as_bytes())));
     let mut cluster = Cluster::with_app();
     cluster.replicas.truncate(1);

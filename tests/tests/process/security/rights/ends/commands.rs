@@ -51,7 +51,9 @@ fn page_and_hints_keep_the_name_and_shut_out_the_leaked_key() {
         .unwrap()
         .1
         .lines();
-    let steps = Vec::from_iter(steps.filter_map(|line| line.strip_prefix("kvctl ")));
+    let steps: Vec<_> = steps
+        .filter_map(|line| line.strip_prefix("kvctl "))
+        .collect();
     assert_eq!(steps.len(), 3);
     for step in steps {
         follow_hints(&site, &site.run(step));

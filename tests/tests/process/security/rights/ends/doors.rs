@@ -29,7 +29,9 @@ fn found(page: &str) -> Cluster {
         "init test {line} --close-http --dir {}",
         cluster.secrets().display()
     );
-    cluster.kvctl(&Vec::from_iter(line.split_whitespace())).ok();
+    cluster
+        .kvctl(&line.split_whitespace().collect::<Vec<_>>())
+        .ok();
     for node in &cluster.nodes {
         cluster.join(node).ok();
         node.configure(&[("http", "listen", node.http.to_string().into())]);

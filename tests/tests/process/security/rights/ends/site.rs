@@ -120,7 +120,7 @@ impl Site {
                 .step_by(2)
                 .flat_map(|at| u8::from_str_radix(&digits[at..at + 2], 16));
             rcgen::RevokedCertParams {
-                serial_number: Vec::from_iter(bytes).into(),
+                serial_number: bytes.collect::<Vec<_>>().into(),
                 revocation_time: day(1),
                 reason_code: None,
                 invalidity_date: None,
@@ -253,7 +253,7 @@ impl Site {
 
     #[track_caller]
     pub(super) fn assert_served(&self, holder: &Holder) {
-        let ways = Vec::from_iter(Way::all().filter(|way| way.takes(holder.proof)));
+        let ways: Vec<_> = Way::all().filter(|way| way.takes(holder.proof)).collect();
         kvd_tests::eventually(&format!("{} to get in by {ways:?}", holder.name), || {
             self.ways_in(holder) == ways
         });

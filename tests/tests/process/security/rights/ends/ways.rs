@@ -65,7 +65,9 @@ fn every_listener_in_the_settings_has_its_ways() {
     let keys = page
         .lines()
         .filter_map(|line| line.strip_prefix("| `")?.split('`').next());
-    let keys = Vec::from_iter(keys.filter(|key| key.contains("listen") || key.contains("socket")));
+    let keys: Vec<_> = keys
+        .filter(|key| key.contains("listen") || key.contains("socket"))
+        .collect();
     // The port for metrics serves no key; `monitoring/plain_port.rs` shows that.
     assert_eq!(
         keys,
@@ -134,13 +136,14 @@ impl Way {
     /// A running watch, or the refusal.
     pub(super) fn watch(self, site: &Site, holder: &Holder) -> Result<Line, String> {
         let mut line = self.line(site, holder);
-        match self.is_etcd() {
-            true => line.ask(
+        if self.is_etcd() {
+            line.ask(
                 "POST /v3/watch",
                 r#"{"create_request":{"key":"c2VjcmV0"}}"#,
                 &[r#""created":true}"#],
-            )?,
-            false => line.ask("GET /watch/secret", "", &["200 OK"])?,
+            )?
+        } else {
+            line.ask("GET /watch/secret", "", &["200 OK"])?
         }
         Ok(line)
     }

@@ -146,9 +146,10 @@ pub(super) fn request(
         // The last revision has written every key.
         Act::Watch(range) => {
             let query = WatchQuery::new(range.key_range()?, Position::at(revision));
-            match rng.random() {
-                true => Request::Watch { query, timeout_ms },
-                false => Request::WatchAuthors { query, timeout_ms },
+            if rng.random() {
+                Request::Watch { query, timeout_ms }
+            } else {
+                Request::WatchAuthors { query, timeout_ms }
             }
         }
         Act::Put { key, previous } => write_of(put(key, previous), rng),

@@ -188,9 +188,10 @@ impl Rules {
     }
 
     fn reaches(&self, who: Caller, lease: &Lease, may: fn(&Rules, Caller, &str) -> bool) -> bool {
-        match lease.keys.is_empty() {
-            true => self.may_use_all(who) || lease.creator == who,
-            false => lease.keys.iter().all(|key| may(self, who, key)),
+        if lease.keys.is_empty() {
+            self.may_use_all(who) || lease.creator == who
+        } else {
+            lease.keys.iter().all(|key| may(self, who, key))
         }
     }
 

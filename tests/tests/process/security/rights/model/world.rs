@@ -128,12 +128,13 @@ impl World {
 
     /// Auth is off in the first and the last rounds. Two callers are revoked in the last quarter.
     pub(super) async fn change_table(&mut self, round: usize, rounds: usize, rng: &mut StdRng) {
-        let mut changes = Vec::from_iter((0..3).map(|_| self.change_keys(rng)));
+        let mut changes: Vec<_> = (0..3).map(|_| self.change_keys(rng)).collect();
         changes.extend((0..2).map(|_| self.change_roles(rng)));
         self.rules.is_enabled = (3..rounds - 2).contains(&round);
-        changes.push(match self.rules.is_enabled {
-            true => RightsChange::Enable,
-            false => RightsChange::Disable,
+        changes.push(if self.rules.is_enabled {
+            RightsChange::Enable
+        } else {
+            RightsChange::Disable
         });
         if round == rounds / 4 * 3 {
             self.rules.revoked.extend([Caller::Bob, Caller::OldAdmin]);
@@ -173,9 +174,10 @@ impl World {
     fn change_roles(&mut self, rng: &mut StdRng) -> RightsChange {
         let caller = *USERS.choose(rng).expect("a user");
         let roles = self.rules.roles_of.entry(caller).or_default();
-        let name = match roles.contains("root") || rng.random_bool(0.08) {
-            true => "root",
-            false => ROLES.choose(rng).expect("a role"),
+        let name = if roles.contains("root") || rng.random_bool(0.08) {
+            "root"
+        } else {
+            ROLES.choose(rng).expect("a role")
         };
         let (user, role) = (caller.name(), name.to_owned());
         // Users mostly keep their roles, so that their ranges have to be joined.
