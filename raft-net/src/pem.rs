@@ -42,9 +42,11 @@ pub enum PemError {
     /// A block is in another encoding than the start of the file.
     #[error("it mixes encodings, or is UTF-16 without a byte order mark; save all of it as UTF-8")]
     Encoding,
-    /// A whole PEM file was encoded once more.
-    #[error("it has PEM in base64, as a Secret of Kubernetes does; decode that with base64 -d")]
-    Base64,
+    /// The data of a block stands outside all blocks.
+    #[error(
+        "it has base64 outside its PEM blocks; mend the BEGIN and END lines around that, or decode a value from Kubernetes with base64 -d"
+    )]
+    Stray,
     /// A key needs a password.
     #[error("the key is encrypted; openssl pkey writes it without a password")]
     Encrypted,

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use rustls_pki_types::pem::{PemObject as _, SectionKind};
 
-use super::{BEGIN_IN_BASE64, Kind, PemError};
+use super::{Kind, PemError};
 
 pub(super) const BEGIN: &str = "-----BEGIN ";
 const END: &str = "-----END ";
@@ -50,11 +50,12 @@ impl Section<'_> {
         self.label.starts_with("ENCRYPTED") || self.text.contains("4,ENCRYPTED")
     }
 
-    /// `openssl ecparam` writes parameters before its key, which the library does not know.
+    /// The library knows neither the parameters that `openssl ecparam` writes, nor the requests of `keytool`.
     fn is_known(&self) -> bool {
         SectionKind::try_from(self.label.as_bytes()).is_ok()
             || self.kind() == Kind::Key
             || self.label.ends_with(" PARAMETERS")
+            || self.label == "NEW CERTIFICATE REQUEST"
     }
 }
 
@@ -68,16 +69,19 @@ pub(crate) fn sections(text: &str) -> impl Iterator<Item = Section<'_>> {
     })
 }
 
-/// The blocks, if there are as many as BEGIN and END lines, and all are of known kinds.
+/// The blocks, if there are as many as BEGIN and END lines, no data is left beside them, and all are of
+/// known kinds.
 pub(crate) fn checked_sections(text: &str) -> Result<Vec<Section<'_>>, PemError> {
     let all: Vec<_> = sections(text).collect();
-    // A line counts too if it has lost dashes, or a word processor has joined them.
-    let plain = without_comments(text).replace(['–', '—'], "--");
-    if ["--BEGIN ", "--END "].map(|mark| plain.matches(mark).count()) != [all.len(); 2] {
+    let plain = without_comments(text);
+    if ["--BEGIN", "--END"].map(|mark| plain.matches(mark).count()) != [all.len(); 2] {
         return Err(PemError::Cut);
     }
-    if plain.contains(BEGIN_IN_BASE64) {
-        return Err(PemError::Base64);
+    let in_blocks = all
+        .iter()
+        .map(|block| data_lines(&without_comments(block.text)));
+    if data_lines(&plain) != in_blocks.sum::<usize>() {
+        return Err(PemError::Stray);
     }
     match all.iter().position(|section| !section.is_known()) {
         Some(at) => Err(PemError::Unknown(at + 1)),
@@ -85,11 +89,21 @@ pub(crate) fn checked_sections(text: &str) -> Result<Vec<Section<'_>>, PemError>
     }
 }
 
-/// Also removes the indentation.
+/// The number of runs of base64 that fill a line of a block. They reveal a block whatever has happened
+/// to its BEGIN and END lines. A fingerprint in hexadecimal is as long, and does not count.
+fn data_lines(text: &str) -> usize {
+    let is_base64 = |letter: char| letter.is_ascii_alphanumeric() || "+/".contains(letter);
+    let is_data = |run: &&str| run.len() >= 60 && !run.bytes().all(|byte| byte.is_ascii_hexdigit());
+    text.split(|letter| !is_base64(letter))
+        .filter(is_data)
+        .count()
+}
+
+/// Also removes the blanks around each line.
 fn without_comments(text: &str) -> String {
     text.split(NEWLINES)
         .filter(|line| !is_comment(line))
-        .flat_map(|line| [line.trim_start(), "\n"])
+        .flat_map(|line| [line.trim(), "\n"])
         .collect()
 }
 

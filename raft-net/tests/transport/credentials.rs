@@ -96,6 +96,7 @@ fn deny_file_gives_all_its_entries_or_is_refused() {
     for garbled in [
         &b"\xff\xfea\0\n\0b\n"[..],
         b"a\n\xff\xfeb\0",
+        b"\xff\xfe#\0\napp\n",
         b"a\0\n\0",
         b"B\xfcro\n",
     ] {

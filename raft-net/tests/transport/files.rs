@@ -77,7 +77,9 @@ fn blocks() -> Vec<Block> {
     all
 }
 
-const HABITS: [fn(&str) -> String; 7] = [
+const HABITS: [fn(&str) -> String; 9] = [
+    |text| text.replace('\n', "\t\n"),
+    |text| format!("\n{}\n{text}", "0aF1".repeat(16)),
     |it| format!("Bag Attributes\n    friendlyName: Büro\n---\n{it}the end\n"),
     |it| it.lines().flat_map(|line| [" \t", line, " \n"]).collect(),
     |it| it.replace('\n', "\n\n"),
@@ -87,7 +89,17 @@ const HABITS: [fn(&str) -> String; 7] = [
     |it| format!("\u{feff}{it}"),
 ];
 
-const ACCIDENTS: [fn(&str) -> String; 10] = [
+const ACCIDENTS: [fn(&str) -> String; 15] = [
+    |text| text.replace(' ', "\u{a0}"),
+    |text| text.replace(' ', "\t"),
+    |text| text.replace("-----", "----- "),
+    |text| text.replace("BEGIN", "begin").replace("END", "end"),
+    |text| {
+        text.lines()
+            .filter(|line| !line.contains('-'))
+            .flat_map(|line| [line, "\n"])
+            .collect()
+    },
     |it| it.replace('\n', " "),
     |it| it.replace('\n', "\\n"),
     |it| it.replace('\n', ""),
@@ -245,7 +257,7 @@ fn block_in_another_encoding_is_refused() {
 fn block_that_is_encoded_once_more_is_refused() {
     let list = blocks().remove(5).pem;
     let file = format!("{list}{}\n", BASE64_STANDARD.encode(&list));
-    assert_eq!(read(Kind::List, file.as_bytes()), Err(PemError::Base64));
+    assert_eq!(read(Kind::List, file.as_bytes()), Err(PemError::Stray));
 }
 
 #[test]
@@ -266,7 +278,12 @@ fn only_blocks_that_hide_no_certificate_are_passed_over() {
         let file = format!("{pem}-----BEGIN {label}-----\nAAAA\n-----END {label}-----\n");
         read(Kind::Certificate, file.as_bytes())
     };
-    for label in ["EC PARAMETERS", "ENCRYPTED PRIVATE KEY", "PUBLIC KEY"] {
+    for label in [
+        "EC PARAMETERS",
+        "ENCRYPTED PRIVATE KEY",
+        "PUBLIC KEY",
+        "NEW CERTIFICATE REQUEST",
+    ] {
         assert_eq!(beside(label), Ok(vec![der.clone()]), "{label}");
     }
     for label in ["PKCS7", "TRUSTED CERTIFICATE"] {

@@ -92,3 +92,17 @@ fn check_extent(text: &str) -> Result<(), String> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn second_byte_order_mark_does_not_hide_the_first_key() {
+        let text = "\u{feff}\u{feff}data-dir: d\n";
+        let wide = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for file in [Vec::from(text), wide] {
+            assert_eq!(parse(&file).unwrap()["data-dir"].as_str(), Some("d"));
+        }
+    }
+}

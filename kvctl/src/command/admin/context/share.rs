@@ -205,7 +205,7 @@ fn read(from: &Path) -> io::Result<String> {
     let mut bytes = Vec::new();
     source.take(EXPORTED_BYTES_MAX).read_to_end(&mut bytes)?;
     // Invalid bytes fail the context's checksum or its first line, whose messages say more.
-    Ok(raft_net::text::decode(&bytes).text.into_owned())
+    Ok(raft_net::text::decode(&bytes).text)
 }
 
 fn is_open_to_others(file: &Path) -> bool {
