@@ -21,7 +21,7 @@ use crate::link;
 use crate::peer::close;
 use crate::question;
 use crate::tls::{
-    CLIENT_ALPN, PEER_ALPN, PeerError, QUESTION_ALPN, REFUSED_QUESTION_ALPN, negotiated_alpn,
+    CLIENT_ALPN, OLD_QUESTION_ALPN, PEER_ALPN, PeerError, QUESTION_ALPN, negotiated_alpn,
 };
 
 /// The handshakes of clients that begin between two turns of the other tasks. Hundreds in a row
@@ -110,9 +110,7 @@ async fn admit(shared: Arc<Shared>, incoming: quinn::Incoming, place: Gauge) {
     match negotiated_alpn(&connection).as_deref() {
         Some(PEER_ALPN) => accept_peer(shared, connection, (sequence, begun), place).await,
         Some(CLIENT_ALPN) => accept_client(shared, connection, place).await,
-        Some(QUESTION_ALPN | REFUSED_QUESTION_ALPN) => {
-            accept_question(shared, connection, place).await
-        }
+        Some(QUESTION_ALPN | OLD_QUESTION_ALPN) => accept_question(shared, connection, place).await,
         // rustls has refused every other protocol.
         Some(_) | None => close(&connection, close_code::PROTOCOL, "unknown protocol"),
     }

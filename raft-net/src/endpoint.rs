@@ -365,7 +365,8 @@ impl Endpoint {
     }
 
     /// Asks whichever node of the cluster runs at this address (host and port). As
-    /// [`ask`](crate::ask), but from the port of this endpoint.
+    /// [`ask`](crate::ask), but from the port of this endpoint. It also asks a node of a release before
+    /// 0.1.4, which is no peer but may serve clients.
     ///
     /// # Errors
     ///

@@ -27,7 +27,7 @@ use crate::handshake::close_code;
 use crate::identity::{ANY_NODE_NAME, ClusterId, Identity};
 use crate::limits::{LINGER, NEW_PORT_AFTER, QUESTION_BYTES_MAX, SLOW_LOOKUP};
 use crate::peer::close;
-use crate::tls::{self, QUESTION_ALPN, negotiated_alpn};
+use crate::tls::{self, OLD_QUESTION_ALPN, QUESTION_ALPN, negotiated_alpn};
 
 /// A question of another node. If it is dropped, the asker gets an error.
 #[derive(Debug)]
@@ -73,7 +73,7 @@ pub struct Answer {
     pub node: u64,
     /// Its name, by its certificate.
     pub name: String,
-    /// The answer; `None` if the node runs a release before 0.1.4, which is not asked.
+    /// The answer; `None` if the node runs a release before 0.1.4, and was not asked.
     pub payload: Option<Bytes>,
     /// The [postscript](crate::Endpoint::set_postscript) of the node, or no bytes.
     pub postscript: Bytes,
@@ -112,7 +112,10 @@ pub(crate) async fn ask_as_endpoint(
     let mut found = found.map_err(|reason| unusable(address, reason))?;
     found.retain(|remote| can_send(shared.local_addr, *remote));
     let socket = |_| Ok(shared.quinn.clone());
-    let question = Letter::of(shared, question);
+    let question = Letter {
+        is_for_old_nodes: true,
+        ..Letter::of(shared, question)
+    };
     ask_from(socket, found, address, &credentials, question, timeout).await
 }
 
@@ -244,6 +247,10 @@ async fn ask_one(
             let answer = exchange(&connection, &question).await?;
             (Some(answer.payload), answer.postscript)
         }
+        Some(OLD_QUESTION_ALPN) if question.is_for_old_nodes => {
+            let answer = exchange_with_old(&connection, &question.payload).await?;
+            (Some(answer), Bytes::new())
+        }
         _ => (None, Bytes::new()),
     };
     close(&connection, close_code::DONE, "");
@@ -254,6 +261,19 @@ async fn ask_one(
         payload,
         postscript,
     })
+}
+
+/// The streams of a node before 0.1.4 have only the payload.
+async fn exchange_with_old(
+    connection: &quinn::Connection,
+    question: &[u8],
+) -> Result<Bytes, ConnectError> {
+    let (mut send, mut recv) = connection.open_bi().await.map_err(connect_error)?;
+    let written = send.write_all(question).await;
+    written.map_err(|error| lost_or_rejected(error.into()))?;
+    drop(send);
+    let answer = recv.read_to_end(QUESTION_BYTES_MAX).await;
+    Ok(answer.map_err(|error| bad_server(&error))?.into())
 }
 
 async fn exchange(

@@ -34,8 +34,8 @@ pub const CLIENT_ALPN: &[u8] = b"kvd-client/1";
 /// Protocol of questions between nodes.
 pub const QUESTION_ALPN: &[u8] = b"kvd-question/2";
 
-/// What the releases before 0.1.4 ask with. It is negotiated only to learn who asks, and to refuse it.
-pub(crate) const REFUSED_QUESTION_ALPN: &[u8] = b"kvd-question/1";
+/// That of the releases before 0.1.4. Their own questions are refused, once the handshake has shown who asks.
+pub(crate) const OLD_QUESTION_ALPN: &[u8] = b"kvd-question/1";
 
 /// Decides whether the owner of a certificate belongs to the right cluster.
 pub(crate) type ClusterRule = fn(&Credentials, &Identity, &CertificateDer<'_>) -> bool;
@@ -209,7 +209,7 @@ fn server_with(
         .with_single_cert(chain, key)
         .map_err(|error| error.to_string())?;
     // The first one that the other side offers is chosen, and an asker offers that of peers too.
-    config.alpn_protocols = [QUESTION_ALPN, REFUSED_QUESTION_ALPN, PEER_ALPN, CLIENT_ALPN]
+    config.alpn_protocols = [QUESTION_ALPN, OLD_QUESTION_ALPN, PEER_ALPN, CLIENT_ALPN]
         .map(Vec::from)
         .to_vec();
     Ok(without_resumption(config))
@@ -275,9 +275,10 @@ pub(crate) fn quic_client(
 }
 
 /// The QUIC configuration of a node that asks. It offers the protocol of peers too, so that a
-/// node that is too old completes the handshake and proves who it is.
+/// release without questions completes the handshake and proves who it is.
 pub(crate) fn quic_asker(credentials: &Credentials) -> Result<quinn::ClientConfig, String> {
     let mut config = rustls_client(credentials, QUESTION_ALPN)?;
+    config.alpn_protocols.push(OLD_QUESTION_ALPN.to_vec());
     config.alpn_protocols.push(PEER_ALPN.to_vec());
     quic_from(config, client_transport(&ClientOptions::default()))
 }

@@ -1,9 +1,9 @@
-//! The situation in which a node with an older disk would lose an acknowledged write.
+//! The situations in which a node with an older disk would lose an acknowledged write.
 
 use std::path::Path;
 use std::process::Command;
 
-use crate::{Cluster, PATIENCE, Ran, run_command, wait_for};
+use crate::{Cluster, NodeProcess, PATIENCE, Ran, eventually, run_command, wait_for};
 
 /// The node whose disk is replaced by an older one.
 pub const N1: usize = 0;
@@ -75,4 +75,31 @@ pub fn assert_refused_and_nothing_lost(mut cluster: Cluster) -> String {
     cluster.wait_converged();
     assert_eq!(cluster.kvctl(&["get", "k"]).ok().trim_end(), "new");
     line
+}
+
+/// Writes a key through one node, and waits until that works.
+pub fn set_at(cluster: &Cluster, node: usize, key: &str) {
+    eventually("a write", || {
+        cluster.kvctl_at(node, &["set", key, "v"]).code == 0
+    });
+}
+
+/// Starts n2 and n3, writes a key, and waits until both tell others that they have a leader. Before
+/// that, a recovered n1 would go on beside them, and halt them once it has a leader itself.
+pub fn start_old_majority(cluster: &mut Cluster) {
+    for node in &mut cluster.nodes[N2..] {
+        let file = node.data_dir().join("freshness");
+        if file.exists() {
+            std::fs::remove_file(file).expect("the test owns the directory");
+        }
+        node.start();
+    }
+    set_at(cluster, N2, "majority");
+    cluster.nodes[N2..].iter().for_each(wait_until_proven);
+}
+
+/// Waits until a node has had the word of its quorum, which it stores.
+pub fn wait_until_proven(node: &NodeProcess) {
+    let file = node.data_dir().join("freshness");
+    eventually("the word of a quorum", || file.exists());
 }

@@ -195,6 +195,12 @@ impl Links {
         self.gate.note_outsiders(shared);
     }
 
+    /// Handles the refused question of a node. It may be of another line that serves, so it is asked.
+    pub(super) fn handle_too_old(&mut self, shared: &Shared, name: &str) {
+        warn_of_too_old(shared, name);
+        self.questions.ask_around(shared, &self.addresses);
+    }
+
     /// Handles a new link, whose handshake carries the incarnation of the peer.
     pub(super) fn peer_up(
         &mut self,
@@ -341,7 +347,7 @@ impl Links {
 }
 
 /// Logs that a node was refused for its release. It tries again all the time.
-pub(super) fn warn_of_too_old(shared: &Shared, name: &str) {
+fn warn_of_too_old(shared: &Shared, name: &str) {
     if shared.problems.is_new(&format!("release of {name}"), "") {
         tracing::warn!("{name} {TOO_OLD}");
     }

@@ -10,23 +10,24 @@ use crate::limits::QUESTION_BYTES_MAX;
 pub(super) struct Letter {
     pub(super) payload: Bytes,
     pub(super) postscript: Bytes,
+    /// Whether a node before 0.1.4 gets it too.
+    pub(super) is_for_old_nodes: bool,
 }
 
 impl Letter {
     pub(super) fn plain(payload: Bytes) -> Letter {
-        let postscript = Bytes::new();
         Letter {
             payload,
-            postscript,
+            postscript: Bytes::new(),
+            is_for_old_nodes: false,
         }
     }
 
     /// With the present postscript of an endpoint.
     pub(super) fn of(shared: &Shared, payload: Bytes) -> Letter {
-        let postscript = Bytes::clone(&shared.postscript.load());
         Letter {
-            payload,
-            postscript,
+            postscript: Bytes::clone(&shared.postscript.load()),
+            ..Letter::plain(payload)
         }
     }
 
@@ -49,7 +50,7 @@ impl Letter {
         let rest = payload.len().checked_sub(length)?;
         (length.max(rest) <= QUESTION_BYTES_MAX).then(|| Letter {
             postscript: payload.split_to(length),
-            payload,
+            ..Letter::plain(payload)
         })
     }
 }

@@ -1,7 +1,7 @@
 //! Tests that nodes of 0.1.3 are refused, that nothing is lost, and that both ways out work.
 
-use kvd_tests::older_disk::{N1, N2, N3};
-use kvd_tests::{Binaries, Cluster, Load, SelfStarted, binaries, dump, eventually};
+use kvd_tests::older_disk::{N1, N2, N3, start_old_majority};
+use kvd_tests::{Binaries, Cluster, Load, NodeProcess, SelfStarted, binaries, dump, eventually};
 
 use crate::released::{with_0_1_3, with_0_1_4};
 
@@ -20,12 +20,15 @@ fn restart(cluster: &mut Cluster, nodes: &[usize], programs: &Binaries) {
     }
 }
 
-/// Checks that a new node reports an old one in `health` and once in its log, and that both run.
+/// Checks that a new node reports an old one in `health` and once in its log, that both run, and that
+/// the cluster counts as serving.
 fn assert_refuses(cluster: &mut Cluster, new: usize, old: usize) {
     let name = cluster.nodes[old].name.clone();
     eventually("health to give the way", || {
         let health = cluster.kvctl(&["health"]);
-        health.text().contains(&format!("{name}: {REFUSAL}"))
+        let text = health.text();
+        let before = text.split_once(REFUSAL).map(|(before, _)| before);
+        health.code == 0 && before.is_some_and(|before| before.contains(&name))
     });
     cluster.nodes[old].wait_logged("no common protocol version");
     let log = cluster.nodes[new].log();
@@ -122,6 +125,22 @@ fn old_members_stop_a_recovery_and_are_upgraded_together() {
 }
 
 #[test]
+fn recovered_node_halts_beside_an_old_majority_that_serves() {
+    with_0_1_3(|old| {
+        let mut cluster = cluster_of(&old.programs);
+        cluster.nodes.iter_mut().for_each(NodeProcess::stop);
+        let data = cluster.nodes[N1].data_dir().display().to_string();
+        cluster
+            .kvd(&["recover", "apply", &data, "--confirm", "test"])
+            .ok();
+        start_old_majority(&mut cluster);
+        cluster.nodes[N1].program = binaries().kvd.clone();
+        cluster.nodes[N1].start();
+        cluster.nodes[N1].wait_logged("stopped serving");
+    });
+}
+
+#[test]
 fn empty_node_waits_for_old_members_and_joins_after_their_upgrade() {
     with_0_1_3(|old| {
         let mut all = SelfStarted::with_secret();
@@ -132,9 +151,13 @@ fn empty_node_waits_for_old_members_and_joins_after_their_upgrade() {
         all.wipe(&[1]);
         all.programs = binaries().clone();
         all.start(&[1]);
-        eventually("the empty node to give the way", || {
-            all.run(1, "kvctl health").text().contains(REFUSAL)
-        });
+        eventually(
+            "the empty node to hear of the cluster, and to give the way",
+            || {
+                let health = all.run(1, "kvctl health").text();
+                health.contains(REFUSAL) && !health.contains("no cluster is founded")
+            },
+        );
         all.nodes.retain(|node, _| *node == 1);
         all.start(&[2, 3]);
         all.wait_whole();

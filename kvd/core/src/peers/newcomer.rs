@@ -97,6 +97,8 @@ pub struct Newcomer {
     reachable_since: Option<Duration>,
     /// While it is set, this newcomer does not found.
     knows_cluster: bool,
+    /// The first member that has run a release below the floor, with its address.
+    too_old: Option<String>,
     /// The clusters of which any member has shown another token.
     foreign: BTreeSet<u32>,
     /// The token of the cluster that its last step was for.
@@ -135,6 +137,7 @@ impl Newcomer {
     pub fn new(settings: Settings, draft: Option<Draft>) -> Newcomer {
         let draft = draft.filter(|draft| !Token::differ(draft.token, settings.token));
         Newcomer {
+            too_old: None,
             knows_cluster: settings.cluster.is_some() || draft.is_some_and(|it| !it.is_founding),
             draft: draft.filter(|it| !it.is_refused),
             settings,
@@ -215,6 +218,13 @@ impl Newcomer {
         self.knows_cluster = true;
         self.learned
             .extend(members.iter().map(|it| it.address.clone()));
+    }
+
+    /// Reports a member that is too old to be asked. It may have data, and need not be listed.
+    pub fn hear_of_too_old(&mut self, member: MemberAddress) {
+        self.too_old
+            .get_or_insert_with(|| format!("{} at {}", member.name, member.address));
+        self.hear_of(&[member]);
     }
 
     /// Whether it has heard of a cluster, and so will found none.

@@ -328,16 +328,12 @@ async fn ask_all(
 fn answer(newcomer: &mut Newcomer, event: NetEvent) {
     let question = match event {
         NetEvent::Question(question) => question,
-        // It may have data, and need not be listed.
         NetEvent::TooOld {
             remote,
             node: Identity::Node { cluster, id, name },
         } if cluster != ClusterId::NONE => {
-            if !newcomer.knows_cluster() {
-                tracing::warn!("{name} at {remote} {TOO_OLD}");
-            }
             let address = remote.to_string();
-            return newcomer.hear_of(&[MemberAddress { name, id, address }]);
+            return newcomer.hear_of_too_old(MemberAddress { name, id, address });
         }
         _ => return,
     };

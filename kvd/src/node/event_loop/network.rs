@@ -9,7 +9,6 @@ use crate::exit::Failure;
 use crate::node::clients::NewClient;
 use crate::node::gate::Proof;
 use crate::node::known_problems;
-use crate::node::links::warn_of_too_old;
 use kvd_core::driver::{Input, Note};
 use kvd_core::peers::wire::peer::{self, PeerMessage};
 
@@ -49,7 +48,7 @@ impl EventLoop {
             NetEvent::OtherCluster { remote, node } => {
                 self.links.other_cluster.meet(shared, &node, remote);
             }
-            NetEvent::TooOld { node, .. } => warn_of_too_old(shared, node.name()),
+            NetEvent::TooOld { node, .. } => self.links.handle_too_old(shared, node.name()),
             NetEvent::Refused {
                 remote,
                 refusal,

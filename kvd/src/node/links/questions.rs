@@ -165,7 +165,7 @@ impl Questions {
 
     fn handle_answer(&mut self, shared: &mut Shared, address: &str, answer: &Answer) {
         let from = answer.node;
-        // A node that is too old gives no standing. Its handshakes are refused and reported.
+        // The first releases know no questions.
         let Some(payload) = &answer.payload else {
             return;
         };

@@ -93,10 +93,20 @@ impl Peers {
             );
             concern(NodeId(*id), text)
         });
-        let too_old = too_old
-            .iter()
-            .map(|id| concern(NodeId(*id), TOO_OLD.to_owned()));
-        let others = too_old.chain(refused).chain(doubled).chain(hindered);
+        let too_old = too_old.iter().copied().map(NodeId);
+        let too_old = if replica.leader.is_none() && too_old.len() > 0 {
+            // This node may be the one that is left out, while the old ones serve.
+            let names = replica.names_of(too_old);
+            let text = format!("it cannot work with {names}: each {TOO_OLD}");
+            vec![concern(replica.id, text)]
+        } else {
+            too_old.map(|id| concern(id, TOO_OLD.to_owned())).collect()
+        };
+        let others = too_old
+            .into_iter()
+            .chain(refused)
+            .chain(doubled)
+            .chain(hindered);
         others.chain(awaited).collect()
     }
 }

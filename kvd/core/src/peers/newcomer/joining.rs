@@ -9,10 +9,14 @@ use crate::peers::wire::postscript::Token;
 
 impl Newcomer {
     pub(super) fn join(&mut self, views: &[&Membership], round: &Round) -> Result<Step, Wait> {
-        let view = *views
-            .iter()
-            .max_by_key(|it| it.is_leader)
-            .ok_or_else(|| Wait::NoMember(self.own().name.clone()))?;
+        let view =
+            *views
+                .iter()
+                .max_by_key(|it| it.is_leader)
+                .ok_or_else(|| match &self.too_old {
+                    Some(member) => Wait::TooOld(member.clone()),
+                    None => Wait::NoMember(self.own().name.clone()),
+                })?;
         let mut clusters = views
             .iter()
             .map(|it| it.cluster)

@@ -1,5 +1,7 @@
 //! Why a newcomer waits, and what an operator can do.
 
+use crate::peers::wire::peer::TOO_OLD;
+
 /// Why a newcomer does nothing yet.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages say it")]
@@ -41,6 +43,8 @@ pub enum Wait {
          begin anew, stop all nodes and empty their directories"
     )]
     NoMember(String),
+    #[error("{0} {TOO_OLD}")]
+    TooOld(String),
     #[error(
         "the cluster exists, but no leader answers; start the members that have data. If most \
          members have lost theirs, see the guide to a lost majority"

@@ -43,7 +43,7 @@ pub const PEER_VERSION_MIN: u8 = Feature::VERSION_9.peer;
 
 /// What is said of a node below [`PEER_VERSION_MIN`], after its name.
 pub const TOO_OLD: &str = "runs a release older than 0.1.4, and is refused: upgrade it to 0.1.4 first, \
-    or stop all members and upgrade them together";
+    or stop all members and upgrade them together. If most voters are that old, begin by putting 0.1.4 on the newer nodes";
 
 /// A shorter payload is cheaper to copy than to send as a part of its own.
 const SHARED_PAYLOAD_BYTES_MIN: usize = 16 << 10;

@@ -3,7 +3,7 @@
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
-use kvd_tests::older_disk::{N1, N2, N3, set};
+use kvd_tests::older_disk::{N1, N2, N3, set, set_at, start_old_majority, wait_until_proven};
 use kvd_tests::{Background, Cluster, NodeProcess, PATIENCE, dump, eventually, wait_for};
 
 use super::page::type_section;
@@ -14,13 +14,6 @@ const ALARM: &str = "a recovery has split this cluster";
 fn apply(cluster: &Cluster, node: usize) {
     let dir = &cluster.nodes[node].dir;
     recover(cluster, "apply", &[dir], &["--confirm", "test"]).ok();
-}
-
-/// Writes a key through one node, and waits until that works.
-fn set_at(cluster: &Cluster, node: usize, key: &str) {
-    eventually("a write", || {
-        cluster.kvctl_at(node, &["set", key, "v"]).code == 0
-    });
 }
 
 fn request(node: &NodeProcess, line: &str) -> TcpStream {
@@ -97,26 +90,6 @@ fn recovered_behind_a_cut() -> Cluster {
     set_at(&cluster, N1, "recovered");
     wait_until_proven(&cluster.nodes[N1]);
     cluster
-}
-
-/// Starts n2 and n3, writes a key, and waits until both tell others that they have a leader. Before
-/// that, a recovered n1 would go on beside them, and halt them once it has a leader itself.
-fn start_old_majority(cluster: &mut Cluster) {
-    for node in &mut cluster.nodes[N2..] {
-        let file = node.data_dir().join("freshness");
-        if file.exists() {
-            std::fs::remove_file(file).expect("the test owns the directory");
-        }
-        node.start();
-    }
-    set_at(cluster, N2, "majority");
-    cluster.nodes[N2..].iter().for_each(wait_until_proven);
-}
-
-/// Waits until a node has had the word of its quorum, which it stores.
-fn wait_until_proven(node: &NodeProcess) {
-    let file = node.data_dir().join("freshness");
-    eventually("the word of a quorum", || file.exists());
 }
 
 fn assert_majority_has_gone_on(cluster: &Cluster) {
