@@ -151,7 +151,7 @@ fn all_of<T: TryFrom<Vec<u8>>>(
 pub fn text(file: &[u8]) -> Result<String, PemError> {
     // Invalid bytes do no harm around the blocks, and make a block itself unreadable.
     let text = decode(file).without_marks();
-    let begins = text.matches(BEGIN).count();
+    let begins = text.matches(BEGIN.trim_end()).count();
     if begins == 0
         && let Some(pem) = der::to_pem(file)
     {
@@ -162,7 +162,7 @@ pub fn text(file: &[u8]) -> Result<String, PemError> {
     }
     // Without zero bytes, a BEGIN line is the same in UTF-8 and in both orders of UTF-16.
     let raw = String::from_utf8_lossy(file).replace('\0', "");
-    if raw.matches(BEGIN).count() > begins {
+    if raw.matches(BEGIN.trim_end()).count() > begins {
         return Err(PemError::Encoding);
     }
     Ok(text)

@@ -74,7 +74,8 @@ pub(crate) fn sections(text: &str) -> impl Iterator<Item = Section<'_>> {
 pub(crate) fn checked_sections(text: &str) -> Result<Vec<Section<'_>>, PemError> {
     let all: Vec<_> = sections(text).collect();
     let plain = without_comments(text);
-    if ["--BEGIN", "--END"].map(|mark| plain.matches(mark).count()) != [all.len(); 2] {
+    let marks = ["--BEGIN", "--END"].map(|mark| plain.matches(mark).count());
+    if marks != [all.len(); 2] || text.split(NEWLINES).any(has_block) {
         return Err(PemError::Cut);
     }
     let in_blocks = all
@@ -89,14 +90,22 @@ pub(crate) fn checked_sections(text: &str) -> Result<Vec<Section<'_>>, PemError>
     }
 }
 
-/// The number of runs of base64 that fill a line of a block. They reveal a block whatever has happened
-/// to its BEGIN and END lines. A fingerprint in hexadecimal is as long, and does not count.
+/// The number of lines of data. They reveal a block whatever has happened to its BEGIN and END lines.
 fn data_lines(text: &str) -> usize {
-    let is_base64 = |letter: char| letter.is_ascii_alphanumeric() || "+/".contains(letter);
-    let is_data = |run: &&str| run.len() >= 60 && !run.bytes().all(|byte| byte.is_ascii_hexdigit());
-    text.split(|letter| !is_base64(letter))
-        .filter(is_data)
-        .count()
+    text.split_whitespace().filter(|word| is_data(word)).count()
+}
+
+/// Whether a word is base64, and fills a line of a block. A fingerprint in hexadecimal does not count.
+fn is_data(word: &str) -> bool {
+    let is_base64 = |byte: u8| byte.is_ascii_alphanumeric() || b"+/=".contains(&byte);
+    word.len() >= 60
+        && word.bytes().all(is_base64)
+        && !word.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+/// Whether a line has a whole block. A comment that has lost its newline would hide it.
+fn has_block(line: &str) -> bool {
+    line.contains(BEGIN) && line.contains(END) && line.split([' ', '-']).any(is_data)
 }
 
 /// Also removes the blanks around each line.

@@ -77,7 +77,8 @@ fn blocks() -> Vec<Block> {
     all
 }
 
-const HABITS: [fn(&str) -> String; 9] = [
+const HABITS: [fn(&str) -> String; 10] = [
+    |text| format!("\nURI:http://ca.example/{}.crl\n{text}", "Pki/".repeat(20)),
     |text| text.replace('\n', "\t\n"),
     |text| format!("\n{}\n{text}", "0aF1".repeat(16)),
     |it| format!("Bag Attributes\n    friendlyName: Büro\n---\n{it}the end\n"),
@@ -89,7 +90,9 @@ const HABITS: [fn(&str) -> String; 9] = [
     |it| format!("\u{feff}{it}"),
 ];
 
-const ACCIDENTS: [fn(&str) -> String; 15] = [
+const ACCIDENTS: [fn(&str) -> String; 17] = [
+    |text| format!("# no newline{}", text.replace('\n', "")),
+    |text| format!("# no newline{}", text.replace('\n', " ")),
     |text| text.replace(' ', "\u{a0}"),
     |text| text.replace(' ', "\t"),
     |text| text.replace("-----", "----- "),
@@ -249,6 +252,9 @@ fn block_in_another_encoding_is_refused() {
         let file = [ENCODINGS[first](&list), ENCODINGS[second](&list)].concat();
         assert_eq!(read(Kind::List, &file), Err(PemError::Encoding));
     }
+    let with_odd_blanks = ENCODINGS[1](&list.replace(' ', "\u{a0}"));
+    let file = [list.as_bytes(), &with_odd_blanks].concat();
+    assert_eq!(read(Kind::List, &file), Err(PemError::Encoding));
     let unmarked = &ENCODINGS[1](&list)[2..];
     assert_eq!(read(Kind::List, unmarked), Err(PemError::Encoding));
 }
