@@ -26,12 +26,6 @@ pub trait Node: Send + Sync + 'static {
     /// The values of etcd's flags, if the node was started with them.
     #[doc(hidden)]
     fn flags(&self) -> Option<&Flags> {
-        self.profile()
-    }
-
-    /// The name of [`Node::flags`] in 0.1.3.
-    #[doc(hidden)]
-    fn profile(&self) -> Option<&Flags> {
         None
     }
 
