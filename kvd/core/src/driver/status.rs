@@ -19,6 +19,7 @@ use raft_core::{NodeId, Role};
 use super::Driver;
 use super::memory::Budgets;
 use super::replica::hex;
+use crate::peers::wire::peer::TOO_OLD;
 use crate::peers::wire::report::MemberReport;
 use crate::tick::TICK_MS;
 
@@ -41,10 +42,13 @@ pub struct Facts {
 
 impl MemberReport {
     /// The concerns that the member also reports to clients. The other concerns say why it does not
-    /// serve, such as the lack of a leader; only nodes of release `b645346` use them.
+    /// serve, such as the lack of a leader, which its status shows anyway.
     pub fn concerns_for_clients(&self) -> impl Iterator<Item = &Concern> {
-        let concerns = self.concerns.iter();
-        concerns.filter(|it| it.member != self.status.name || Phrase::HangingSync.matches(&it.text))
+        self.concerns.iter().filter(|concern| {
+            concern.member != self.status.name
+                || Phrase::HangingSync.matches(&concern.text)
+                || concern.text.ends_with(TOO_OLD)
+        })
     }
 }
 

@@ -62,6 +62,11 @@ fn no_version_begins_while_a_member_is_refused_as_too_old() {
     let mut outsiders = Outsiders::default();
     outsiders.too_old.insert(3);
     world.handle(1, Note::Outsiders(outsiders).into());
+    // Without a leader the node reports itself, because the old members may serve.
+    let report = world.node(1).driver.report();
+    let mut told = report.concerns_for_clients();
+    assert!(told.any(|concern| concern.member == "n1" && concern.text.contains(TOO_OLD)));
+
     world.elect(1);
     set(&mut world, "a", "1");
     assert!(!world.node(2).driver.store().has_begun_version_8());
