@@ -530,9 +530,11 @@ impl DenyList {
     pub fn text_of(file: &[u8]) -> io::Result<String> {
         let decoded = crate::text::decode(file);
         let text = decoded.without_marks();
-        // UTF-8 that was appended to UTF-16 reads as letters of other scripts, also within a comment.
-        let is_mixed = text.contains(|letter| letter == '\0' || decoded.is_utf16 && letter > 'ÿ');
-        let is_garbled = |entry: &str| entry.contains('\u{fffd}');
+        // UTF-8 that was appended to UTF-16 loses its newlines, and reads as letters of other scripts.
+        let newlines = file.iter().filter(|byte| **byte == b'\n').count();
+        let is_mixed = text.contains('\0') || text.matches('\n').count() < newlines;
+        let is_garbled =
+            |entry: &str| entry.contains('\u{fffd}') || decoded.is_utf16 && !entry.is_ascii();
         if is_mixed || DenyList::parse(&text).entries().any(is_garbled) {
             let why =
                 "it mixes encodings, or has an entry with invalid bytes; save all of it as UTF-8";

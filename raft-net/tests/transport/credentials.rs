@@ -90,6 +90,7 @@ fn deny_file_gives_all_its_entries_or_is_refused() {
         &b"\xef\xbb\xbfa\n\xef\xbb\xbfb\n"[..],
         b"a # B\xfcro\nb\n",
         b"\xff\xfea\0\n\0b\0",
+        b"\xff\xfea\0\n\0b\0 \0#\0\x19\x20",
     ] {
         assert_eq!(entries(whole).as_deref(), Some("a b"), "{whole:?}");
     }

@@ -98,7 +98,9 @@ impl Peers {
             // This node may be the one that is left out, while the old ones serve.
             let names = replica.names_of(too_old);
             let text = format!("it cannot work with {names}: each {TOO_OLD}");
-            vec![concern(replica.id, text)]
+            // A new learner has no table of members that would name it.
+            let member = replica.options.name.clone();
+            vec![Concern { member, text }]
         } else {
             too_old.map(|id| concern(id, TOO_OLD.to_owned())).collect()
         };
