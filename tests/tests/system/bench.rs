@@ -10,7 +10,7 @@ fn bench(cluster: &Cluster, etcd: &str, flags: &str) -> Ran {
 }
 
 fn ctl(etcd: &RealEtcd, line: &str) -> String {
-    etcd.etcdctl(&Vec::from_iter(line.split(' '))).ok()
+    etcd.etcdctl(&line.split(' ').collect::<Vec<_>>()).ok()
 }
 
 #[test]
@@ -21,7 +21,11 @@ fn rounds_alternate_between_the_leaders_and_etcd_is_cleaned() {
     let members = RealEtcd::start_cluster(&["a", "b", "c"]);
     let cluster = Cluster::builder().nodes(1).build();
     ctl(&members[0], "put kvctl-bench/mine 1");
-    let urls = Vec::from_iter(members.iter().map(RealEtcd::url)).join(",");
+    let urls = members
+        .iter()
+        .map(RealEtcd::url)
+        .collect::<Vec<_>>()
+        .join(",");
     let ran = bench(&cluster, &urls, "-o json");
     let rounds = ran.stderr.lines().filter_map(|it| it.split_once(", round"));
     let order: Vec<&str> = rounds.map(|(store, _)| store).collect();

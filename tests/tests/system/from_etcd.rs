@@ -27,7 +27,7 @@ fn stop(mut import: Background) -> Value {
 }
 
 fn ctl(etcd: &RealEtcd, line: &str) -> String {
-    etcd.etcdctl(&Vec::from_iter(line.split(' '))).ok()
+    etcd.etcdctl(&line.split(' ').collect::<Vec<_>>()).ok()
 }
 
 /// Grants a lease, and returns its id as `etcdctl` and as `kvctl` write it.
@@ -90,7 +90,7 @@ fn etcd_is_copied_and_followed_across_its_restart() {
     let leases = cluster.kvctl_line("lease list").ok();
     let ids = leases.lines().filter_map(|line| line.split('\t').next());
     assert_eq!(
-        Vec::from_iter(ids),
+        ids.collect::<Vec<_>>(),
         [kept_id, without_keys].map(|id| id.to_string())
     );
 }

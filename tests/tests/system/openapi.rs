@@ -20,9 +20,10 @@ fn no_answer_contradicts_the_description() {
         node.get("/lease").is_some_and(|answer| answer.code == 200)
     });
     let seed = std::env::var("KVD_OPENAPI_SEED").unwrap_or_else(|_| "1".to_owned());
-    let phases_and_examples = match long() {
-        true => ["examples,coverage,fuzzing,stateful", "200"],
-        false => ["examples,fuzzing,stateful", "5"],
+    let phases_and_examples = if long() {
+        ["examples,coverage,fuzzing,stateful", "200"]
+    } else {
+        ["examples,fuzzing,stateful", "5"]
     };
     let kvctl = cluster.kvctl_command(&[]);
     let context = kvctl.get_envs().filter_map(|(name, it)| Some((name, it?)));

@@ -97,7 +97,7 @@ fn dashboard_tests(interval: &str) -> Value {
     });
     json!({ "tests": [{
         "interval": interval,
-        "input_series": Vec::from_iter(series),
-        "promql_expr_test": Vec::from_iter(checks),
+        "input_series": series.collect::<Vec<_>>(),
+        "promql_expr_test": checks.collect::<Vec<_>>(),
     }] })
 }

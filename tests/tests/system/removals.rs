@@ -20,7 +20,7 @@ fn come_and_go(cluster: &Cluster, ports: Range<u16>) -> Result<(), ClientError> 
     };
     open_runtime().block_on(async {
         let client = Client::new(client_options(cluster, PATIENCE));
-        for batch in Vec::from_iter(ports.map(member)).chunks(BATCH) {
+        for batch in ports.map(member).collect::<Vec<_>>().chunks(BATCH) {
             let add = batch.iter().cloned().map(MemberRequest::Add);
             let names = batch.iter().map(|it| it.name.clone());
             let remove = names.map(|name| MemberRequest::Remove { name });

@@ -177,7 +177,10 @@ fn rust_clients_get_in_and_keep_their_leases() {
                 };
                 (*lease, Client::new(options))
             };
-            let clients = std::collections::HashMap::<_, _>::from_iter(leases.iter().map(connect));
+            let clients = leases
+                .iter()
+                .map(connect)
+                .collect::<std::collections::HashMap<_, _>>();
             renew_through_a_stall(&mut cluster, &leases, ("udp", to.port()), |lease| {
                 runtime.block_on(clients[&lease].keep_lease(lease)).is_ok()
             });

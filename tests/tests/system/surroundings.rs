@@ -16,7 +16,9 @@ fn on_machines(count: usize, listed: usize) -> SelfStarted {
     for at in 0..count {
         machines.place(at, &[&format!("10.7.0.{}", at + 1)]);
     }
-    let members = Vec::from_iter((1..=listed).map(|it| format!("n{it}.test:7400")));
+    let members = (1..=listed)
+        .map(|it| format!("n{it}.test:7400"))
+        .collect::<Vec<_>>();
     cluster.settings.extend([
         ("KVD_CLUSTER_MEMBERS", members.join(",")),
         ("KVD_NODE_LISTEN", ":7400".into()),

@@ -46,7 +46,7 @@ fn with_files(mut command: Command, cluster: &Cluster, name: &str) -> Command {
 }
 
 fn ctl(cluster: &Cluster, name: &str, line: &str) -> Ran {
-    let command = etcdctl_command(&cluster.etcd_url(0), &Vec::from_iter(line.split(' ')));
+    let command = etcdctl_command(&cluster.etcd_url(0), &line.split(' ').collect::<Vec<_>>());
     run_command(with_files(command, cluster, name), b"")
 }
 

@@ -61,7 +61,10 @@ impl Site {
     /// The flags that `etcdutl snapshot restore` takes too.
     fn place(&self, n: u8, listed: u8) -> String {
         let url = |n| format!("{}://10.9.9.{n}:2380", self.scheme);
-        let list = Vec::from_iter((1..=listed).map(|n| format!("Node.{n}={}", url(n)))).join(",");
+        let list = (1..=listed)
+            .map(|n| format!("Node.{n}={}", url(n)))
+            .collect::<Vec<_>>()
+            .join(",");
         format!(
             "--name Node.{n} --data-dir d{n} --initial-advertise-peer-urls {} --initial-cluster {list}",
             url(n)

@@ -40,7 +40,9 @@ fn random_requests_get_the_answers_of_etcd() {
     let mut report = Report::default();
     std::thread::scope(|scope| {
         let seeds = (0..lanes).map(|_| rng.random());
-        let threads = Vec::from_iter(seeds.map(|seed| scope.spawn(move || lane(seed, requests))));
+        let threads = seeds
+            .map(|seed| scope.spawn(move || lane(seed, requests)))
+            .collect::<Vec<_>>();
         for thread in threads {
             report.add(thread.join().expect("a lane ends"));
         }
@@ -57,7 +59,7 @@ fn lane(seed: u64, requests: usize) -> Report {
     for _ in 0..MAX_STARTS {
         let etcd = RealEtcd::start();
         let kvd = Cluster::builder().etcd(EtcdAccess::Plain).build();
-        let nodes = Vec::from_iter(kvd.nodes.iter().map(|node| node.etcd()));
+        let nodes = kvd.nodes.iter().map(|node| node.etcd()).collect::<Vec<_>>();
         let generator = Generator::new(rng.random());
         let outcome = open_runtime().block_on(async {
             let mut pair = Pair::new(etcd.address, &nodes, generator, &mut report);

@@ -80,7 +80,9 @@ fn differences(names: &[&str], script: fn(&mut Session)) -> Vec<String> {
     println!("{} outputs compared", etcd.len());
     assert_eq!(etcd.len(), kvd.len());
     let pairs = etcd.iter().zip(&kvd).filter(|(one, other)| one != other);
-    Vec::from_iter(pairs.map(|((line, etcd), (_, kvd))| {
-        format!("mismatch in etcdctl {line}\n--- etcd\n{etcd}\n--- kvd\n{kvd}\n")
-    }))
+    pairs
+        .map(|((line, etcd), (_, kvd))| {
+            format!("mismatch in etcdctl {line}\n--- etcd\n{etcd}\n--- kvd\n{kvd}\n")
+        })
+        .collect::<Vec<_>>()
 }

@@ -42,7 +42,7 @@ impl Servers<'_> {
     fn install(&self, name: &str, members: &[&str], state: &str) {
         let url = |name: &str, port: u16| format!("http://10.0.0.{}:{port}", &name[1..]);
         let entry = |name: &&str| format!("{name}={}", url(name, 2380));
-        let list = Vec::from_iter(members.iter().map(entry)).join(",");
+        let list = members.iter().map(entry).collect::<Vec<_>>().join(",");
         let client = url(name, 2379);
         let peer = url(name, 2380);
         self.site.run(name, INSTALL).ok();
@@ -150,7 +150,11 @@ fn single_etcd_moves_and_moves_back() {
         let printed = servers.follow(BEFORE, "Try a copy of your data");
         assert!(printed.contains("etcd has 1 key."), "{printed}");
         let lines = commands_of_chapter(BEFORE, "Try your flags");
-        let script = Vec::from_iter(lines.into_iter().map(|typed| typed.line)).join("; ");
+        let script = lines
+            .into_iter()
+            .map(|typed| typed.line)
+            .collect::<Vec<_>>()
+            .join("; ");
         let refusal = servers.site.run("n1", &script).expect_code(75).stderr;
         assert!(refusal.contains("/var/lib/etcd/default"), "{refusal}");
         for chapter in ["Save the data", "Switch under systemd", "Check the result"] {

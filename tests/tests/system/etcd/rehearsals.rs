@@ -53,12 +53,16 @@ fn rehearse_all(rehearsals: Vec<Rehearsal>) {
             let begin = |lane: usize| {
                 let own = rehearsals.iter().skip(lane).step_by(at_once);
                 let failures = own.filter(move |rehearsal| !passes(rehearsal, lane));
-                let names = move || Vec::from_iter(failures.map(|rehearsal| &*rehearsal.name));
+                let names = move || {
+                    failures
+                        .map(|rehearsal| &*rehearsal.name)
+                        .collect::<Vec<_>>()
+                };
                 // The logs of a failure are kept under the name of its thread.
                 let thread = Builder::new().name(test_name());
                 thread.spawn_scoped(scope, names).expect("a thread")
             };
-            let lanes = Vec::from_iter((0..at_once).map(begin));
+            let lanes = (0..at_once).map(begin).collect::<Vec<_>>();
             let ended = lanes.into_iter().map(|lane| lane.join());
             ended.flat_map(|names| names.expect("caught")).collect()
         });

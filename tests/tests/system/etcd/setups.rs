@@ -33,7 +33,7 @@ fn serve(setting: &str, scheme: &str) {
         let ctl = |host: &str, line: &str| -> Ran {
             let mut command = etcdctl_command(
                 &format!("{scheme}://{host}:2379"),
-                &Vec::from_iter(line.split(' ')),
+                &line.split(' ').collect::<Vec<_>>(),
             );
             command.arg("--cacert").arg(&ca);
             run_command(command, b"")

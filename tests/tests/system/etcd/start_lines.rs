@@ -120,7 +120,7 @@ fn compare(line: &str) {
         || {
             let of_etcd = answers_of(Path::new(&RealEtcd::programs()[0]), line);
             let of_kvd = answers_of(&binaries().kvd, line);
-            let questions = BTreeSet::from_iter(of_etcd.keys().chain(of_kvd.keys()));
+            let questions = of_etcd.keys().chain(of_kvd.keys()).collect::<BTreeSet<_>>();
             let mut faults = Vec::new();
             for question in &questions {
                 let [etcd, kvd] =
@@ -148,7 +148,10 @@ fn answers_of(program: &Path, line: &str) -> Answers {
         "\n  allowed-cn: [root, app]\nenable-grpc-gateway: false\ntls-min",
     );
     std::fs::write(home.file("names.yaml"), with_names).expect("the directory is ours");
-    let nodes = Vec::from_iter(line.split(" & ").map(|it| home.spawn(it)));
+    let nodes = line
+        .split(" & ")
+        .map(|it| home.spawn(it))
+        .collect::<Vec<_>>();
     nodes
         .iter()
         .for_each(|it| it.wait_for_note(EtcdHome::READY));
@@ -210,7 +213,10 @@ fn every_flag_of_etcd_has_its_row() {
         let flags = home
             .run("etcd --help 2>&1 | grep -o '^  --[a-z0-9-]*'")
             .ok();
-        BTreeSet::from_iter(flags.split_whitespace().map(str::to_owned))
+        flags
+            .split_whitespace()
+            .map(str::to_owned)
+            .collect::<BTreeSet<_>>()
     };
     let of_etcd = flags_of(EtcdHome::of(Path::new(&RealEtcd::programs()[0])));
     assert!(of_etcd.len() > 100, "{of_etcd:?}");

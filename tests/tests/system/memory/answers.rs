@@ -34,7 +34,7 @@ fn leave_unread<Answer: Message + Default + 'static>(
     method: Method,
     request: &(impl Message + Clone + 'static),
 ) -> Vec<Result<Streaming<Answer>, Status>> {
-    let clients = Vec::from_iter((0..10).map(|_| connect(rig)));
+    let clients = (0..10).map(|_| connect(rig)).collect::<Vec<_>>();
     let crowd = clients.iter().cycle().take(800);
     let calls = crowd.map(|client| client.stream(method, iter([request.clone()])));
     let unread = rig.wait(join_all(calls));
@@ -55,7 +55,7 @@ fn ask_after_crowd<Answer: Message + Default + 'static>(
 }
 
 fn change_rights(rig: &Rig, changes: impl Iterator<Item = RightsChange>) {
-    for batch in Vec::from_iter(changes).chunks(50) {
+    for batch in changes.collect::<Vec<_>>().chunks(50) {
         let changed = rig.wait(rig.client.change_rights(batch.to_vec()));
         changed.expect("an answer").expect("a change of rights");
     }
@@ -108,7 +108,7 @@ fn readers_of_many_users_do_not_get_the_node_killed() {
         let add = |user| RightsChange::EnsureUser { user };
         change_rights(&rig, (0..4_000).map(long_name).map(add));
         let list: AuthUserListResponse = ask_after_crowd(&rig, Method::UserList, Empty {});
-        assert_eq!(list.users, Vec::from_iter((0..4_000).map(long_name)));
+        assert_eq!(list.users, (0..4_000).map(long_name).collect::<Vec<_>>());
     });
 }
 
@@ -119,7 +119,7 @@ fn readers_of_many_roles_do_not_get_the_node_killed() {
         let add = |role| RightsChange::AddRole { role };
         change_rights(&rig, (0..4_000).map(long_name).map(add));
         let list: AuthRolesResponse = ask_after_crowd(&rig, Method::RoleList, Empty {});
-        assert_eq!(list.roles, Vec::from_iter((0..4_000).map(long_name)));
+        assert_eq!(list.roles, (0..4_000).map(long_name).collect::<Vec<_>>());
     });
 }
 
@@ -137,7 +137,7 @@ fn readers_of_a_user_with_many_roles_do_not_get_the_node_killed() {
         change_rights(&rig, [add].into_iter().chain(roles));
         let name = "app".into();
         let user: AuthRolesResponse = ask_after_crowd(&rig, Method::UserGet, AuthName { name });
-        assert_eq!(user.roles, Vec::from_iter((0..1_024).map(long_name)));
+        assert_eq!(user.roles, (0..1_024).map(long_name).collect::<Vec<_>>());
     });
 }
 
@@ -173,7 +173,7 @@ fn watchers_that_resume_at_a_dropped_revision_get_their_events_in_slices() {
         };
         let puts = Txn {
             compare: Vec::new(),
-            then: Vec::from_iter((0..128).map(put)),
+            then: (0..128).map(put).collect::<Vec<_>>(),
             otherwise: Vec::new(),
         };
         let written = rig

@@ -84,7 +84,7 @@ fn watcher_without_room_learns_why_in_each_api_and_health_reports_it() {
             let (mut watch, mut text) = (connect(0), String::new());
             watch.set_read_timeout(Some(attempt)).unwrap();
             watch.write_all(b"GET /watch/k HTTP/1.0\r\n\r\n").unwrap();
-            let _later = Vec::from_iter((0..40).map(connect));
+            let _later = (0..40).map(connect).collect::<Vec<_>>();
             watch
                 .read_to_string(&mut text)
                 .map_err(|it| it.to_string())?;
@@ -96,7 +96,9 @@ fn watcher_without_room_learns_why_in_each_api_and_health_reports_it() {
                 query: WatchQuery::new(KeyRange::Key("k".into()), Position::at(1)),
                 timeout_ms: attempt.as_millis() as u32,
             });
-            let _later = Vec::from_iter((0..40).map(|_| RawClient::connect(node)));
+            let _later = (0..40)
+                .map(|_| RawClient::connect(node))
+                .collect::<Vec<_>>();
             told(format!("{:?}", watch.refusal()))
         });
         drop(crowds);

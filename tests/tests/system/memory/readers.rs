@@ -86,7 +86,9 @@ fn observers_of_a_leader_with_a_large_value_do_not_get_the_node_killed() {
         };
         let connect = || rig.wait(async { rig.cluster.etcd_client(0) });
         let crowd = connect();
-        let _deaf = Vec::from_iter((0..100).map(|_| rig.wait(observe(&crowd))));
+        let _deaf = (0..100)
+            .map(|_| rig.wait(observe(&crowd)))
+            .collect::<Vec<_>>();
         let campaign = rig.client.put("election/1", vec![b'v'; 1_000_000]);
         rig.wait(campaign).expect("a put");
         rig.endure(A_WHILE);

@@ -18,7 +18,7 @@ fn recover(site: &Site, at: u8, further: &[u8]) {
         site.run(&format!("mv d1 d{at}"));
     }
     let survivor = site.start(at, &format!("{} {FORCE}", peer_flags(site)));
-    let added = Vec::from_iter(further.iter().map(|n| site.add(*n)));
+    let added = further.iter().map(|n| site.add(*n)).collect::<Vec<_>>();
     if !further.is_empty() {
         site.wait_for_voters(1 + further.len());
     }

@@ -109,7 +109,7 @@ fn names_that_are_long_or_alike_found_a_cluster() {
             let entries = (1..)
                 .zip(&names)
                 .map(|(n, name)| format!("{name}=http://10.9.9.{n}:2380"));
-            let list = Vec::from_iter(entries).join(",");
+            let list = entries.collect::<Vec<_>>().join(",");
             let spawn = |n: u8| {
                 let name = &names[usize::from(n) - 1];
                 site.spawn(n, &format!("--name {name} --initial-cluster {list}"))

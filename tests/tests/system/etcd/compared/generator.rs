@@ -84,9 +84,10 @@ impl Generator {
 
     /// The default, or with this probability something else.
     pub(super) fn maybe<T: Default>(&mut self, probability: f64, make: fn(&mut Self) -> T) -> T {
-        match self.chance(probability) {
-            true => make(self),
-            false => T::default(),
+        if self.chance(probability) {
+            make(self)
+        } else {
+            T::default()
         }
     }
 
@@ -120,9 +121,10 @@ impl Generator {
     }
 
     pub(super) fn key_or_span(&mut self, share_of_spans: f64) -> (Bytes, Bytes) {
-        match self.chance(share_of_spans) {
-            true => self.span(),
-            false => (self.key(), Bytes::new()),
+        if self.chance(share_of_spans) {
+            self.span()
+        } else {
+            (self.key(), Bytes::new())
         }
     }
 
@@ -335,7 +337,11 @@ pub(super) fn large_requests() -> Vec<Request> {
         prev_kv: true,
     };
     let batch = |first| (first..first + 128).map(|n| put_step(put(n, 1))).collect();
-    let mut requests = Vec::from_iter((0..1100).step_by(128).map(batch).map(txn));
+    let mut requests = (0..1100)
+        .step_by(128)
+        .map(batch)
+        .map(txn)
+        .collect::<Vec<_>>();
     let sizes = [1_500_000, 1_600_000, 2_200_000];
     requests.extend(sizes.map(|bytes| Request::Put(put(0, bytes))));
     requests.extend([

@@ -40,9 +40,10 @@ impl<'a> Pair<'a> {
     }
 
     pub(super) async fn send(&mut self, request: &Request) -> Result<(), Diverged> {
-        let way = match self.generator.chance(0.1) {
-            true => Way::Gateway,
-            false => Way::Grpc,
+        let way = if self.generator.chance(0.1) {
+            Way::Gateway
+        } else {
+            Way::Grpc
         };
         self.send_over(way, request).await
     }
@@ -110,9 +111,10 @@ impl<'a> Pair<'a> {
             format!("{json} (revision {revision}, compacted {compacted})")
         };
         let are_equal = self.report.compare(&what, describe, answers);
-        match are_equal || !request.may_write() || self.have_equal_states().await {
-            true => Ok(()),
-            false => Err(Diverged),
+        if are_equal || !request.may_write() || self.have_equal_states().await {
+            Ok(())
+        } else {
+            Err(Diverged)
         }
     }
 

@@ -116,7 +116,7 @@ impl Report {
             return true;
         };
         let [request, etcd, kvd] = [request(), answers.etcd.to_string(), answers.kvd.to_string()]
-            .map(|text| String::from_iter(text.chars().take(MAX_SHOWN)));
+            .map(|text| text.chars().take(MAX_SHOWN).collect::<String>());
         let example = format!("request: {request}\netcd:    {etcd}\nkvd:     {kvd}");
         let [etcd, kvd] =
             [&answers.etcd, &answers.kvd].map(|it| it["message"].as_str().unwrap_or("ok"));

@@ -95,9 +95,10 @@ impl Generator {
 
     /// Makes the transaction or a nested one invalid, or brings it close to the limit of steps.
     fn add_flaw(&mut self, txn: &mut TxnRequest) {
-        let branch = match self.chance(0.5) {
-            true => &mut txn.success,
-            false => &mut txn.failure,
+        let branch = if self.chance(0.5) {
+            &mut txn.success
+        } else {
+            &mut txn.failure
         };
         let mut nested = branch.iter_mut().filter_map(|it| it.request_txn.as_mut());
         if let Some(inner) = nested.next() {
@@ -167,9 +168,10 @@ fn overlap_with(put: &PutRequest, other: &RequestOp, is_later_nested: bool) -> O
     let of_part = |part: &RequestOp| match (&part.request_put, &part.request_delete_range) {
         (Some(second), _) if second.key == put.key => Overlap::Refused,
         (_, Some(delete)) if covers(delete, &put.key) => {
-            match is_later_nested || delete.range_end == b"\0"[..] {
-                true => Overlap::Missed,
-                false => Overlap::Refused,
+            if is_later_nested || delete.range_end == b"\0"[..] {
+                Overlap::Missed
+            } else {
+                Overlap::Refused
             }
         }
         _ => Overlap::None,

@@ -166,8 +166,9 @@ impl Twins {
 
     async fn cancel_some(&mut self, pair: &mut Pair<'_>) -> Result<(), Diverged> {
         let ids = self.watchers.keys().copied();
-        let ids =
-            BTreeSet::from_iter(ids.filter(|id| *id == MARKER_ID || pair.generator.chance(0.6)));
+        let ids = ids
+            .filter(|id| *id == MARKER_ID || pair.generator.chance(0.6))
+            .collect::<BTreeSet<_>>();
         for watch_id in [UNKNOWN_ID].into_iter().chain(ids.iter().copied()) {
             self.send(pair, &cancellation(watch_id));
         }
@@ -211,16 +212,17 @@ impl Twins {
     fn compare(&mut self, pair: &mut Pair<'_>) {
         let ids = self.etcd.logs.keys().chain(self.kvd.logs.keys());
         let compacted = pair.generator.compacted;
-        for id in BTreeSet::from_iter(ids.copied()) {
+        for id in ids.copied().collect::<BTreeSet<_>>() {
             let [etcd, kvd] = [&mut self.etcd, &mut self.kvd]
                 .map(|stream| stream.logs.remove(&id).unwrap_or_default());
             if id != MARKER_ID {
                 pair.report.count_watch_answers(&etcd);
             }
             let mut answers = Answers::new(etcd.into(), kvd.into());
-            match COMPACTED_IDS.contains(&id) {
-                true => answers.reconcile_ended(),
-                false => answers.reconcile_events(compacted),
+            if COMPACTED_IDS.contains(&id) {
+                answers.reconcile_ended()
+            } else {
+                answers.reconcile_events(compacted)
             }
             let describe = || {
                 let watcher = to_value(&self.watchers.get(&id).cloned());

@@ -28,7 +28,9 @@ pub(super) fn normalize(text: &str, varies: Varies) -> String {
     // These lines are the log of the client library, with times and pointers.
     let lines = text.lines().filter(|line| !line.starts_with("{\"level\":"));
     let lines = lines.map(|line| hide_numbers(line, varies));
-    let mut lines = Vec::from_iter(lines.filter_map(|line| simplify(line, varies)));
+    let mut lines = lines
+        .filter_map(|line| simplify(line, varies))
+        .collect::<Vec<_>>();
     if matches!(varies, Varies::Order | Varies::Figures) {
         lines.sort();
     }
@@ -94,12 +96,12 @@ fn sort_within(line: &str) -> String {
         return json.to_string();
     }
     if line.starts_with("ETCD_INITIAL_CLUSTER=") {
-        let mut members = Vec::from_iter(line.split(['"', ',']));
+        let mut members = line.split(['"', ',']).collect::<Vec<_>>();
         members.sort_unstable();
         return members.join(" ");
     }
     let words = line.split([' ', '-', '─']).filter(|word| !word.is_empty());
-    Vec::from_iter(words).join(" ")
+    words.collect::<Vec<_>>().join(" ")
 }
 
 fn sort_lists(json: &mut Value) {

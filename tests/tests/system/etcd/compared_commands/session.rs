@@ -84,7 +84,7 @@ impl Session {
 
     /// Records the next lines of a running command.
     pub(super) fn read(&mut self, what: &str, running: &Background, lines: usize) {
-        let lines = Vec::from_iter((0..lines).map(|_| running.line()));
+        let lines = (0..lines).map(|_| running.line()).collect::<Vec<_>>();
         let text = self.normalize(&lines.join("\n"), Varies::Nothing);
         self.transcript.push((what.to_owned(), text));
     }
@@ -118,7 +118,7 @@ impl Session {
         let line = self.names.iter().fold(line.to_owned(), expand);
         let (url, line) = line.split_once(": ").unwrap_or((&self.urls[0], &line));
         let words = line.split(' ').map(|word| word.trim_matches('\''));
-        let mut command = etcdctl_command(url, &Vec::from_iter(words));
+        let mut command = etcdctl_command(url, &words.collect::<Vec<_>>());
         command.current_dir(self.dir.path());
         command
     }

@@ -20,7 +20,9 @@ type Line = Vec<(&'static str, String)>;
 /// The flags of member `n` of a cluster.
 fn valid_line(n: u8, members: u8, scheme: &str) -> Line {
     let peer = |n| format!("{scheme}://127.0.0.{n}:2380");
-    let list = Vec::from_iter((1..=members).map(|n| format!("n{n}={}", peer(n))));
+    let list = (1..=members)
+        .map(|n| format!("n{n}={}", peer(n)))
+        .collect::<Vec<_>>();
     let clients = format!("http://127.0.0.{n}:2379");
     vec![
         ("name", format!("n{n}")),
@@ -45,7 +47,7 @@ fn spoil(line: &mut Line, neighbour: &Line, random: &mut StdRng) {
     let (flag, value) = line[place].clone();
     let of_neighbour = neighbour.iter().find(|(other, _)| *other == flag);
     let of_neighbour = of_neighbour.expect("all have the same flags").1.clone();
-    let mut parts = Vec::from_iter(value.split(',').map(str::to_owned));
+    let mut parts = value.split(',').map(str::to_owned).collect::<Vec<_>>();
     let part = random.random_range(0..parts.len());
     let url = parts[part]
         .rsplit('=')
@@ -85,7 +87,7 @@ fn kvd_starts_with_no_line_that_etcd_refuses() {
             let flags = line
                 .iter()
                 .map(|(flag, value)| format!(" --{flag}={value}"));
-            let flags = String::from_iter(flags);
+            let flags = flags.collect::<String>();
             let outcome = match refusal(home, "etcd", &flags) {
                 Some(_) => "kvd refuses",
                 None => match refusal(home, "real", &flags) {

@@ -124,7 +124,7 @@ impl Operator {
 
     /// Kills all nodes, and starts all that have ever run. The `early` ones come first.
     pub(super) fn cut_power(&mut self, early: &[Node]) {
-        let known = Vec::from_iter(self.flags.keys().copied());
+        let known = self.flags.keys().copied().collect::<Vec<_>>();
         known.iter().for_each(|node| self.kill(*node));
         early.iter().for_each(|node| self.start_again(*node));
         self.aside("sleep 4");
@@ -220,7 +220,7 @@ impl Operator {
 
     /// Changes the image of all nodes that have ever run, and leaves their directories.
     pub(super) fn take_over(&mut self) {
-        let known = Vec::from_iter(self.flags.keys().copied());
+        let known = self.flags.keys().copied().collect::<Vec<_>>();
         known.iter().for_each(|node| self.stop(*node));
         self.change_program();
         known.iter().for_each(|node| self.start_again(*node));

@@ -132,7 +132,7 @@ impl Pair {
             let (etcd, kvd) = self.on_both(|side| side.view(round));
             let is_missing =
                 |node: &&Node| !kvd.contains_key(node) && (!is_further || kvd.is_empty());
-            let missing = Vec::from_iter(etcd.keys().filter(is_missing));
+            let missing = etcd.keys().filter(is_missing).collect::<Vec<_>>();
             let unserved = if must_serve && etcd.len() < kvd.len().max(1) {
                 Some("etcd does not serve at all nodes".to_owned())
             } else {
@@ -154,7 +154,7 @@ impl Pair {
             let older = view
                 .values()
                 .map(|served| &served.older & &self.acknowledged);
-            Vec::from_iter(view.keys().copied().zip(older))
+            view.keys().copied().zip(older).collect::<Vec<_>>()
         };
         marks(etcd) == marks(kvd)
     }

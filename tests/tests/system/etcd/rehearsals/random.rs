@@ -51,13 +51,13 @@ fn add_procedure(
 ) -> Option<&'static str> {
     let (size, member) = (operator.members.len(), *pick(&operator.members, dice));
     let is_spare = |node: &Node| !operator.members.contains(node);
-    let spares = Vec::from_iter(NODES.into_iter().filter(is_spare));
+    let spares = NODES.into_iter().filter(is_spare).collect::<Vec<_>>();
     let spare = spares.choose(dice).copied();
     if operator.runs_etcd {
         return Some(leave_etcd(operator, member, dice));
     }
     let known = operator.flags.keys().copied();
-    let former = Vec::from_iter(known.filter(is_spare));
+    let former = known.filter(is_spare).collect::<Vec<_>>();
     if !former.is_empty() && dice.random_bool(0.5) {
         operator.cut_power(&former);
         return Some("cut the power; former members boot first");
@@ -152,7 +152,7 @@ fn leave_etcd(operator: &mut Operator, member: Node, dice: &mut StdRng) -> &'sta
 fn add_mistake(procedure: &mut Procedure, members: &[Node], dice: &mut StdRng) {
     let steps = &mut procedure.steps;
     let has_node = |place: &usize| !matches!(steps[*place], Step::Aside(_));
-    let places = Vec::from_iter((0..steps.len()).filter(has_node));
+    let places = (0..steps.len()).filter(has_node).collect::<Vec<_>>();
     let place = *pick(&places, dice);
     let mistake = match dice.random_range(0..4) {
         0 => {

@@ -116,7 +116,7 @@ impl Side {
     /// Connects clients that know these nodes.
     pub(super) fn bring_bystanders(&mut self, nodes: &[Node]) {
         let address = |node| format!("{}.{node}:2379", self.net);
-        let endpoints = Vec::from_iter(nodes.iter().map(address)).join(",");
+        let endpoints = nodes.iter().map(address).collect::<Vec<_>>().join(",");
         let clients = self.home.spawn(&format!(
             "go-client-newest --scenario=bystanders --clients={BYSTANDERS} --endpoints={endpoints}"
         ));
@@ -134,9 +134,9 @@ impl Side {
     /// Writes a mark at each running node, and then reads all marks there.
     pub(super) fn view(&mut self, round: usize) -> View {
         self.forget_ended();
-        let running = Vec::from_iter(self.processes.keys().copied());
+        let running = self.processes.keys().copied().collect::<Vec<_>>();
         let put = |node| format!("put {} v", mark(&self.tokens[&node], round, node));
-        let writable = Vec::from_iter(self.ask_each(&running, put).into_keys());
+        let writable = self.ask_each(&running, put).into_keys().collect::<Vec<_>>();
         let lists = self.ask_each(&writable, |_| "get mark/ --prefix --keys-only".to_owned());
         let served = |(node, list): (Node, String)| {
             let marks = list.split_whitespace().map(str::to_owned);
@@ -167,7 +167,7 @@ impl Side {
                 let script = self.script(&line);
                 (*node, scope.spawn(move || home.run(&script)))
             };
-            let asked = Vec::from_iter(nodes.iter().map(ask));
+            let asked = nodes.iter().map(ask).collect::<Vec<_>>();
             let ended = asked
                 .into_iter()
                 .map(|(node, thread)| (node, thread.join().expect("etcdctl ends")));

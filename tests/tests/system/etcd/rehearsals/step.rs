@@ -31,7 +31,7 @@ pub(super) enum Step {
 impl Flags {
     /// The words after the node, for `member` and `restore`.
     pub(super) fn place(&self) -> String {
-        let listed = Vec::from_iter(self.listed.iter().map(Node::to_string));
+        let listed = self.listed.iter().map(Node::to_string).collect::<Vec<_>>();
         format!("'{}' {}", listed.join(" "), self.token)
     }
 

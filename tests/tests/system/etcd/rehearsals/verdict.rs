@@ -68,7 +68,10 @@ pub(super) fn wrong_data(etcd: &View, kvd: &View, acknowledged: &BTreeSet<String
 
 fn clusters(view: &View, token: &str) -> usize {
     let nodes = view.values().filter(|served| served.token == token);
-    BTreeSet::from_iter(nodes.map(|served| &served.fresh)).len()
+    nodes
+        .map(|served| &served.fresh)
+        .collect::<BTreeSet<_>>()
+        .len()
 }
 
 /// Describes the losses that the clients of kvd have had, and those of etcd have not.
