@@ -1,7 +1,7 @@
 //! The types that the nodes and clients of kvd exchange, and their encoding.
 //!
-//! - [`command`]: writes, reads and their results. [`transaction`], [`lease`] and [`history`] hold
-//!   those of transactions, leases and past revisions.
+//! - [`command`]: writes, reads and their results. [`transaction`], [`lease`] and [`history`] have
+//!   the types for transactions, leases and past revisions.
 //! - [`envelope`]: a command in the log, with its principal and session.
 //! - [`protocol`]: requests and responses of clients. [`status`]: the status of a node.
 //!   [`control`]: what an administrator tells one node.

@@ -26,8 +26,8 @@ impl Versions {
         self.announced.insert(peer, protocol);
     }
 
-    /// Whether a peer knows a feature. One that was not met knows those of the floor, because it gets
-    /// no link otherwise.
+    /// Whether a peer knows a feature. A peer that was not met counts as running 0.1.4, because an
+    /// older one gets no link.
     pub(super) fn peer_knows(&self, peer: NodeId, feature: Feature) -> bool {
         let announced = self.announced.get(&peer).copied();
         feature.is_known_by_peer(announced.unwrap_or(PEER_VERSION_MIN.into()))

@@ -51,8 +51,8 @@ fn ed25519_authority(cluster: &Cluster) -> Authority {
     Authority::from_pem(id, &certificate.pem(), &key.serialize_pem()).expect("a CA and its key")
 }
 
-/// Starts a cluster with files as those of 0.1.0: its CA, its nodes, its administrator and the client
-/// `app` have Ed25519 keys, and no certificate names a host.
+/// Starts a cluster whose CA, nodes, administrator and client `app` have Ed25519 keys. No
+/// certificate names a host. 0.1.0 writes such files.
 fn start(nodes: usize) -> Cluster {
     let mut cluster = Cluster::builder().nodes(nodes).not_started().build();
     let authority = ed25519_authority(&cluster);
