@@ -1,12 +1,16 @@
 //! The parent of a job's command, which ends all descendants when `kvctl` dies, even by `kill -9`.
 //!
 //! It is `kvctl` started again, and adopts the orphans of the command. Its standard input is a socket
-//! to `kvctl`, on which it sends the id of the command, and later its [`End`]. It receives one byte
-//! if daemons may stay. The end of that input is the death of `kvctl`.
+//! to `kvctl`, on which it receives the command, and sends the id of its process, and later its [`End`].
+//! It receives one more byte if daemons may stay. The end of that input is the death of `kvctl`.
+//!
+//! It shares no name, argument, group, session or terminal with `kvctl`, so that one `pkill` or `killall`
+//! does not find both.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::io::{self, Read as _, Write as _};
 use std::os::fd::{AsFd as _, AsRawFd as _, OwnedFd, RawFd};
+use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
@@ -22,8 +26,8 @@ use super::processes::{Scope, descendants, is_zombie_of_another};
 use super::spawn::spawn;
 use super::{End, Launch, is_foreign, reap, send, tied};
 
-/// The first argument of a keeper. The descriptor of the command's input, the name of the [`Launch`]
-/// and the command follow.
+/// The first argument of a keeper. The descriptor of the command's input and the name of the [`Launch`]
+/// follow.
 const KEEP: &str = "--keep-job";
 const TIED: &str = "tied";
 
@@ -52,10 +56,10 @@ impl Keeper {
             Launch::Direct => "direct",
         };
         let descriptor = input.as_raw_fd().to_string();
-        let head = [tied::OWN_PROGRAM, KEEP, &descriptor, launch].map(OsString::from);
-        let words = [&head, command].concat();
+        let words = [tied::OWN_PROGRAM, KEEP, &descriptor, launch].map(OsString::from);
         let id = spawn(&words, variables, far_end.as_raw_fd(), &SigSet::all())?;
         drop(far_end);
+        write_words(&mut socket, command)?;
         // The id of the command, or the negative number of an error.
         let mut started = [0; 4];
         socket.read_exact(&mut started)?;
@@ -95,32 +99,46 @@ impl Keeper {
 /// If this process was started as a keeper, is one, and does not return.
 pub(crate) fn keep_if_asked() {
     let words: Vec<OsString> = std::env::args_os().skip(1).collect();
-    let [flag, input, launch, command @ ..] = &words[..] else {
+    let [flag, input, launch] = &words[..] else {
         return;
     };
     let input = input.to_str().and_then(|text| text.parse().ok());
-    let Some(input) = input.filter(|_| flag == KEEP && !command.is_empty()) else {
+    let Some(input) = input.filter(|_| flag == KEEP) else {
         return;
     };
-    let command = if launch == TIED {
-        // If both processes of `kvctl` are killed at once, at least the command ends.
-        tied::command(Signal::KILL, command)
-    } else {
-        command.to_vec()
-    };
-    if let Err(error) = keep(&command, input) {
+    if let Err(error) = keep(input, launch == TIED) {
         crate::output::write_stderr(&format!("error: the parent of the command: {error}\n"));
     }
     std::process::exit(1);
 }
 
-fn keep(command: &[OsString], input: RawFd) -> io::Result<()> {
+/// Sends the length, and then the words with a zero byte between them, which no argument can have.
+fn write_words(socket: &mut UnixStream, words: &[OsString]) -> io::Result<()> {
+    let joined = words.join(OsStr::new("\0"));
+    socket.write_all(&[&joined.len().to_le_bytes(), joined.as_bytes()].concat())
+}
+
+fn read_words(socket: &mut UnixStream) -> io::Result<Vec<OsString>> {
+    let mut length = [0; size_of::<usize>()];
+    socket.read_exact(&mut length)?;
+    let mut joined = vec![0; usize::from_le_bytes(length)];
+    socket.read_exact(&mut joined)?;
+    let words = joined.split(|byte| *byte == 0);
+    Ok(words.map(|word| OsStr::from_bytes(word).into()).collect())
+}
+
+fn keep(input: RawFd, is_tied: bool) -> io::Result<()> {
     let kvctl = getppid();
     let mut socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
+    let mut command = read_words(&mut socket)?;
+    if is_tied {
+        // If both processes of `kvctl` are killed at once, at least the command ends.
+        command = tied::command(Signal::KILL, &command);
+    }
     let signals = SignalFd::with_flags(&SigSet::all(), SfdFlags::SFD_CLOEXEC)?;
     let session = Scope::own_session();
     set_child_subreaper(Some(getpid()))?;
-    let command = match spawn(command, &[], input, &SigSet::empty()) {
+    let command = match spawn(&command, &[], input, &SigSet::empty()) {
         Ok(command) => command,
         Err(error) => {
             let number = error.raw_os_error().unwrap_or(Errno::INVAL.raw_os_error());

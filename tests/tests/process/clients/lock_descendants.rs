@@ -45,6 +45,12 @@ fn status_of(process: Pid) -> String {
     std::fs::read_to_string(format!("/proc/{process}/status")).expect("it runs")
 }
 
+fn parent_of(id: &str) -> String {
+    let status = status_of(pid(id));
+    let parent = status.lines().find_map(|line| line.strip_prefix("PPid:"));
+    parent.expect("a field").trim().to_owned()
+}
+
 fn has_pending_chld(process: Pid) -> bool {
     let status = status_of(process);
     let mask = status.lines().find_map(|line| line.strip_prefix("ShdPnd:"));
@@ -59,6 +65,37 @@ fn descendants_end_when_kvctl_is_killed() {
         let (mut kvctl, family) = start_family(&cluster, verb);
         kvctl.send(Signal::KILL);
         eventually("the end of all", || have_ended(&family));
+    }
+}
+
+/// The ways in which `pkill` and `killall` choose processes. The test applies each to `kvctl`, the
+/// command and the parent of that, because the real programs would hit those of other tests too.
+#[test]
+fn descendants_end_when_a_pattern_kills_all_that_it_finds() {
+    let cluster = cluster();
+    let script = format!("echo $PPID; echo $$; {FAMILY}; wait # nightly.sh");
+    for (file, pattern) in [
+        ("comm", "kvctl"),
+        ("cmdline", "kvctl"),
+        ("cmdline", "lock"),
+        ("cmdline", "nightly.sh"),
+    ] {
+        let kvctl = start(&cluster, &["lock", pattern, "--ttl", "1h"], &script);
+        let mut all = [(); 6].map(|()| kvctl.line()).to_vec();
+        all.insert(0, parent_of(&all[0]));
+        let is_found = |id: &&String| {
+            let text = std::fs::read_to_string(format!("/proc/{id}/{file}")).expect("it runs");
+            text.contains(pattern)
+        };
+        let found: Vec<Pid> = all[..3].iter().filter(is_found).map(|id| pid(id)).collect();
+        // None may act between the kills.
+        for signal in [Signal::STOP, Signal::KILL] {
+            for process in found.iter().rev() {
+                kill_process(*process, signal).expect("it runs");
+            }
+        }
+        eventually(pattern, || have_ended(&all));
+        cluster.kvctl(&["del", pattern, "--prefix", "--yes"]).ok();
     }
 }
 
