@@ -38,6 +38,9 @@ upgrade that cannot do harm needs no job, and so nothing can hold it up.
     {{- end -}}
   {{- end -}}
 {{- end -}}
+{{- range lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "metadata" "annotations" "kvd/clients" "" | splitList " " | compact -}}
+  {{- $isNeeded = or $isNeeded (not (has . $clients)) -}}
+{{- end -}}
 
 {{- if not (or .Values.existingSecret .Values.certificates) -}}
   {{- $args = append $args "--make-secret" -}}

@@ -4,7 +4,12 @@
 {{- $hasMetrics := or (.Values.metrics).enabled ((.Values.metrics).podMonitor).enabled -}}
 apiVersion: apps/v1
 kind: StatefulSet
-{{ include "kvd.metadata" (dict "root" . "name" $name) }}
+{{- /* The check of dropped clients reads this and their CronJob, because operators delete either. */}}
+{{- $notes := dict }}
+{{- range .Values.clients }}
+{{- $_ := print (get $notes "kvd/clients") " " .name | trim | set $notes "kvd/clients" }}
+{{- end }}
+{{ include "kvd.metadata" (dict "root" . "name" $name "annotations" $notes) }}
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ .Values.replicas }}

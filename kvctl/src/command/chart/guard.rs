@@ -1,5 +1,7 @@
 //! Decides whether a revision of the chart would harm the cluster.
 
+use std::collections::BTreeSet;
+
 use kvd_api::memory::{data_limit, state_share};
 use kvd_api::wording::rounded_bytes;
 use serde_json::Value;
@@ -136,17 +138,28 @@ impl Change {
     }
 }
 
-/// The clients that the CronJob `job` provides for, and that are not `listed`.
-pub(super) fn dropped_clients(job: &Value, listed: &[String]) -> Result<Vec<String>, Fault> {
-    let container = part_of_pod(&job["spec"]["jobTemplate"], "containers", "kvctl");
-    let args = container
-        .and_then(|container| container["args"].as_array())
-        .ok_or_else(|| Fault::no("the CronJob for clients is not as the chart makes it"))?;
-    Ok(args
+/// The clients that are not `listed`, but that the CronJob `job` provides for or one of the `sets` names.
+pub(super) fn dropped_clients(
+    job: Option<&Value>,
+    sets: &[Value],
+    listed: &[String],
+) -> Result<Vec<String>, Fault> {
+    let notes = sets
         .iter()
-        .filter_map(|arg| Some(arg.as_str()?.split_once('=')?.0.to_owned()))
-        .filter(|client| !listed.contains(client))
-        .collect())
+        .filter_map(|set| set["metadata"]["annotations"]["kvd/clients"].as_str());
+    let mut present: BTreeSet<&str> = notes.flat_map(str::split_whitespace).collect();
+    if let Some(job) = job {
+        let container = part_of_pod(&job["spec"]["jobTemplate"], "containers", "kvctl");
+        let args = container
+            .and_then(|container| container["args"].as_array())
+            .ok_or_else(|| Fault::no("the CronJob for clients is not as the chart makes it"))?;
+        present.extend(
+            args.iter()
+                .filter_map(|arg| Some(arg.as_str()?.split_once('=')?.0)),
+        );
+    }
+    let present = present.into_iter().map(str::to_owned);
+    Ok(present.filter(|client| !listed.contains(client)).collect())
 }
 
 /// A dropped client keeps its certificate, so it must be among those `to_revoke`.
@@ -230,6 +243,7 @@ mod tests {
         let args = ["clients", "kvd", "app=own", "web=app", "--revoke", "old"];
         let pod = serde_json::json!({"spec": {"containers": [{"name": "kvctl", "args": args}]}});
         let job = serde_json::json!({"spec": {"jobTemplate": {"spec": {"template": pod}}}});
+        let sets = [serde_json::json!({"metadata": {"annotations": {"kvd/clients": "app web"}}})];
         let names = |text: &str| text.split(' ').map(String::from).collect::<Vec<_>>();
         for (listed, to_revoke, passes) in [
             ("web app new", "", true),
@@ -238,11 +252,13 @@ mod tests {
             ("app", "old", false),
             ("", "app", false),
         ] {
-            let dropped = dropped_clients(&job, &names(listed)).unwrap();
-            let checked = check_dropped(&dropped, &names(to_revoke));
-            assert_eq!(checked.is_ok(), passes, "{listed}; {to_revoke}");
+            for (job, sets) in [(Some(&job), &[][..]), (None, &sets), (Some(&job), &sets)] {
+                let dropped = dropped_clients(job, sets, &names(listed)).unwrap();
+                let checked = check_dropped(&dropped, &names(to_revoke));
+                assert_eq!(checked.is_ok(), passes, "{listed}; {to_revoke}");
+            }
         }
-        assert!(dropped_clients(&Value::Null, &[]).is_err());
+        assert!(dropped_clients(Some(&Value::Null), &[], &[]).is_err());
     }
 
     #[test]

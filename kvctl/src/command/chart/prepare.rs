@@ -32,7 +32,7 @@ pub(super) async fn run(args: &PrepareArgs, global: &Global) -> Result<(), Fault
         );
     }
     // After all other checks, because no rollback takes a revocation back.
-    revocation::revoke_dropped(args, global).await?;
+    revocation::revoke_dropped(args, &sets, global).await?;
     // Another secret would shut out all clients of running nodes.
     if args.make_secret && sets.is_empty() && SECRETS.get(&args.secret).await?.is_none() {
         let files = [("secret", &SharedSecret::generate()[..])];

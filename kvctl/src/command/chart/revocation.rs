@@ -1,6 +1,7 @@
 //! Sees to it that a client which leaves the chart loses its access.
 
 use kvd_api::protocol::Consistency;
+use serde_json::Value;
 
 use super::access;
 use super::guard::{check_dropped, dropped_clients};
@@ -14,14 +15,16 @@ use crate::fault::Fault;
 
 /// Revokes the clients that the revision drops. It fails, and revokes nobody, unless each of them
 /// is named for that or revoked already.
-pub(super) async fn revoke_dropped(args: &PrepareArgs, global: &Global) -> Result<(), Fault> {
+pub(super) async fn revoke_dropped(
+    args: &PrepareArgs,
+    sets: &[Value],
+    global: &Global,
+) -> Result<(), Fault> {
     let Some(name) = &args.clients_job else {
         return Ok(());
     };
-    let Some(job) = CRON_JOBS.get(name).await? else {
-        return Ok(());
-    };
-    let mut dropped = dropped_clients(&job, &args.client)?;
+    let job = CRON_JOBS.get(name).await?;
+    let mut dropped = dropped_clients(job.as_ref(), sets, &args.client)?;
     if dropped.is_empty() {
         return Ok(());
     }

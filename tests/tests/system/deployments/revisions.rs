@@ -133,6 +133,9 @@ fn client_leaves_the_list_only_with_its_revocation() {
             assert_refused(line, "app would leave the list");
         }
         shell("helm rollback kvd 2").ok();
+        shell("kubectl delete cronjob kvd-clients").ok();
+        assert_refused(&upgrade("clients[0].name=web"), "app would leave the list");
+        shell("helm rollback kvd 2").ok();
         shell(&write).ok();
 
         shell(&upgrade("clients[0].name=web,revokedClients[0]=app")).ok();
