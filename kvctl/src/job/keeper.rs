@@ -4,8 +4,8 @@
 //! to `kvctl`, on which it receives the command, and sends the id of its process, and later its [`End`].
 //! It receives one more byte if daemons may stay. The end of that input is the death of `kvctl`.
 //!
-//! It shares no name, argument, group, session or terminal with `kvctl`, so that one `pkill` or `killall`
-//! does not find both.
+//! It shares no name, argument, group, session or terminal with `kvctl`, so that one `pkill` does not
+//! find both. It does share the program's file.
 
 use std::ffi::{OsStr, OsString};
 use std::io::{self, Read as _, Write as _};
