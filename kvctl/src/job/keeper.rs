@@ -26,10 +26,10 @@ use super::processes::{Scope, descendants, is_zombie_of_another};
 use super::spawn::spawn;
 use super::{End, Launch, is_foreign, reap, send, tied};
 
-/// The first argument of a keeper. The descriptor of the command's input and the name of the [`Launch`]
-/// follow.
-const KEEP: &str = "--keep-job";
-const TIED: &str = "tied";
+/// The first argument of a keeper. The descriptor of the command's input and a letter for the [`Launch`]
+/// follow. None is a word, because `pkill -f` would find it in the name of a job too.
+const KEEP: &str = "-K";
+const TIED: &str = "T";
 
 /// The time between two rounds of KILL.
 const PAUSE: Duration = Duration::from_millis(10);
@@ -53,7 +53,7 @@ impl Keeper {
         let input = input.map_or_else(|| dup(io::stdin()), dup)?;
         let launch = match launch {
             Launch::Tied => TIED,
-            Launch::Direct => "direct",
+            Launch::Direct => "D",
         };
         let descriptor = input.as_raw_fd().to_string();
         let words = [tied::OWN_PROGRAM, KEEP, &descriptor, launch].map(OsString::from);

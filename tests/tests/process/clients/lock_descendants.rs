@@ -45,16 +45,14 @@ fn status_of(process: Pid) -> String {
     std::fs::read_to_string(format!("/proc/{process}/status")).expect("it runs")
 }
 
-fn parent_of(id: &str) -> String {
-    let status = status_of(pid(id));
-    let parent = status.lines().find_map(|line| line.strip_prefix("PPid:"));
-    parent.expect("a field").trim().to_owned()
+fn field_of(process: Pid, name: &str) -> String {
+    let status = status_of(process);
+    let value = status.lines().find_map(|line| line.strip_prefix(name));
+    value.expect("a field").trim().to_owned()
 }
 
 fn has_pending_chld(process: Pid) -> bool {
-    let status = status_of(process);
-    let mask = status.lines().find_map(|line| line.strip_prefix("ShdPnd:"));
-    let mask = u64::from_str_radix(mask.expect("a field").trim(), 16).expect("a number");
+    let mask = u64::from_str_radix(&field_of(process, "ShdPnd:"), 16).expect("a number");
     mask >> (Signal::CHILD.as_raw() - 1) & 1 == 1
 }
 
@@ -68,8 +66,8 @@ fn descendants_end_when_kvctl_is_killed() {
     }
 }
 
-/// The ways in which `pkill` and `killall` choose processes. The test applies each to `kvctl`, the
-/// command and the parent of that, because the real programs would hit those of other tests too.
+/// Chooses processes by name or command line, as `pkill` does. A real `pkill` would also hit other
+/// tests, so this looks only at `kvctl`, its keeper and the command.
 #[test]
 fn descendants_end_when_a_pattern_kills_all_that_it_finds() {
     let cluster = cluster();
@@ -78,11 +76,12 @@ fn descendants_end_when_a_pattern_kills_all_that_it_finds() {
         ("comm", "kvctl"),
         ("cmdline", "kvctl"),
         ("cmdline", "lock"),
+        ("cmdline", "job"),
         ("cmdline", "nightly.sh"),
     ] {
         let kvctl = start(&cluster, &["lock", pattern, "--ttl", "1h"], &script);
         let mut all = [(); 6].map(|()| kvctl.line()).to_vec();
-        all.insert(0, parent_of(&all[0]));
+        all.insert(0, field_of(pid(&all[0]), "PPid:"));
         let is_found = |id: &&String| {
             let text = std::fs::read_to_string(format!("/proc/{id}/{file}")).expect("it runs");
             text.contains(pattern)
