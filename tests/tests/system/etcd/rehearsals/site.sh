@@ -69,9 +69,15 @@ fill() {
     return 1
 }
 
-# The last warnings and errors of node N since it has started, or has been ready.
+# The last warnings and errors of node N since it has started, or has been ready. A refused force
+# counts until the node is ready, because it is also the reason why later starts have no quorum.
 complaints() {
     awk '/kvd starts as etcd|Running: |ready to serve client requests/ { count = 0 }
+        /ready to serve client requests/ { force = "" }
         !/"level":"(INFO|info)"/ { sub(/.*"msg":/, ""); if ($0 != lines[count]) lines[++count] = $0 }
-        END { for (n = count - 3; n <= count; n++) if (n > 0) print lines[n] }' "n$1.log"
+        /a restart does not try again/ { force = $0 }
+        END {
+            if (force != "") print force
+            for (n = count - 3; n <= count; n++) if (n > 0 && lines[n] != force) print lines[n]
+        }' "n$1.log"
 }
