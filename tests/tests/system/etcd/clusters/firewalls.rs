@@ -40,6 +40,15 @@ fn status_names_no_carrier_that_it_was_not_told() {
 }
 
 #[test]
+fn open_peers_leave_the_descriptors_to_the_clients_of_etcd() {
+    with_site(|mut site| {
+        site.program = "prlimit --nofile=1024 etcd";
+        // The node keeps the other half for its files.
+        site.spawn(1, ALONE).wait_for_note(r#""slots":512"#);
+    });
+}
+
+#[test]
 fn cluster_of_0_1_4_takes_no_tcp_until_it_is_moved() {
     with_0_1_4(|release| {
         with_site(|mut site| {
