@@ -7,6 +7,7 @@
 mod local_node;
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use kvd_api::protocol::Consistency as WireConsistency;
 use kvd_client::client::{CertificateFiles, Client, ClientOptions, Routes, Seeds};
@@ -107,6 +108,27 @@ impl Session {
     /// A client for the cluster.
     pub(crate) fn client(&self) -> Client {
         self.client_with(self.options.clone())
+    }
+
+    /// A client for the cluster, with another timeout.
+    pub(crate) fn client_within(&self, timeout: Duration) -> Client {
+        self.client_with(ClientOptions {
+            timeout,
+            ..self.options.clone()
+        })
+    }
+
+    /// The time after which a member counts as silent: `short`, or the whole timeout if the cluster is
+    /// distant. The way to a member through another one takes up to four times as long as a greeting.
+    pub(crate) async fn silence(&self, short: Duration) -> Duration {
+        let probe = self.client_within(short / 4);
+        let is_near = probe.connect().await.is_ok();
+        probe.close().await;
+        if is_near {
+            short
+        } else {
+            short.max(self.options.timeout)
+        }
     }
 
     /// A client for the cluster, with other options.

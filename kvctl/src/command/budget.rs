@@ -5,7 +5,6 @@ use std::fmt;
 use std::time::Duration;
 
 use kvd_api::wording::rounded_bytes;
-use kvd_client::client::ClientOptions;
 
 use super::state::status::Status;
 use crate::connect::Session;
@@ -17,10 +16,8 @@ const PATIENCE: Duration = Duration::from_secs(2);
 
 /// Asks the members that answer soon.
 pub(super) async fn ask(session: &Session) -> Status {
-    let client = session.client_with(ClientOptions {
-        timeout: session.options.timeout.min(PATIENCE),
-        ..session.options.clone()
-    });
+    let silence = session.silence(PATIENCE).await;
+    let client = session.client_within(silence.min(session.options.timeout));
     let status = Status::ask(&client).await;
     client.close().await;
     status

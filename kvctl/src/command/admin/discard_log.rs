@@ -6,7 +6,7 @@ use indicatif::BinaryBytes;
 use kvd_api::cause::Phrase;
 use kvd_api::protocol::Refusal;
 use kvd_api::status::NodeStatus;
-use kvd_client::client::{ClientError, ClientOptions, ClusterStatus, NodeReport};
+use kvd_client::client::{ClientError, ClusterStatus, NodeReport};
 use serde_json::Value;
 use tokio::time::Instant;
 
@@ -32,12 +32,9 @@ pub(crate) async fn discard(
     dry_run: bool,
     session: &Session,
 ) -> Result<Answer, Fault> {
-    let deadline = Instant::now() + session.options.timeout;
-    let timeout = session.options.timeout.min(STATUS_TIMEOUT_MAX);
-    let client = session.client_with(ClientOptions {
-        timeout,
-        ..session.options.clone()
-    });
+    let timeout = session.silence(STATUS_TIMEOUT_MAX).await;
+    let timeout = timeout.min(session.options.timeout);
+    let client = session.client_within(timeout);
     let cluster_status = client.cluster_status().await;
     check_answered(&cluster_status, timeout)?;
     let mut nodes = chosen(&cluster_status, names)?;
@@ -71,6 +68,7 @@ pub(crate) async fn discard(
             ordered => ordered?,
         }
     }
+    let deadline = Instant::now() + session.options.timeout;
     while nodes.iter().any(|node| node.state == State::Ordered) && Instant::now() < deadline {
         tokio::time::sleep(PAUSE).await;
         let cluster_status = client.cluster_status().await;

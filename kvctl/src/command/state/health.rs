@@ -5,7 +5,7 @@ use std::time::Duration;
 use kvd_api::command::{KeyRange, RangeQuery};
 use kvd_api::health::State;
 use kvd_api::protocol::Consistency;
-use kvd_client::client::{Client, ClientOptions, Reachability};
+use kvd_client::client::{Client, Reachability};
 use tokio::time::Instant;
 
 use super::status::Status;
@@ -98,12 +98,7 @@ pub(crate) async fn run(args: HealthArgs, session: &Session) -> Result<Answer, F
 }
 
 async fn check_once(session: &Session, left: Duration, require_all: bool) -> Checked {
-    let client_within = |limit: Duration| {
-        session.client_with(ClientOptions {
-            timeout: left.min(limit).max(PAUSE),
-            ..session.options.clone()
-        })
-    };
+    let client_within = |limit: Duration| session.client_within(left.min(limit).max(PAUSE));
     let mut client = client_within(STATUS_TIME_MAX);
     let mut status = Status::ask(&client).await;
     if is_only_far(&status) && session.options.timeout > STATUS_TIME_MAX {

@@ -23,7 +23,7 @@ use screen::{Input, Screen};
 pub(crate) async fn run(args: TopArgs, session: &Session) -> Result<Answer, Fault> {
     let mut signals = Signals::listen()?;
     let is_screen = session.printer.is_screen();
-    let mut watcher = Watcher::new(session, args, is_screen);
+    let mut watcher = Watcher::new(session, args, is_screen).await;
     let (looks, mut arrived) = mpsc::channel(1);
     let task = tokio::spawn(async move { watcher.run(&looks).await });
     let shown = if is_screen {

@@ -171,6 +171,9 @@ pub(crate) struct Engine {
     /// How often nodes have named the leader since the last answer. Each time it gets longer to
     /// answer before the others are dialled, because the way to it may lead through them.
     redirections: usize,
+    /// How long it took to reach the node that has last named the leader. The way to the leader
+    /// may begin with the same steps.
+    detour_time: Duration,
     began: Instant,
     /// The client still exists.
     open: bool,
@@ -206,6 +209,7 @@ impl Engine {
             not_before: began,
             backoff: BACKOFF_MIN,
             redirections: 0,
+            detour_time: Duration::ZERO,
             began,
             open: true,
             closing: None,
@@ -447,12 +451,9 @@ impl Engine {
         if there {
             return;
         }
-        if self
-            .connected
-            .as_ref()
-            .is_some_and(|it| it.leaving.is_none())
-        {
+        if let Some(connected) = self.connected.as_ref().filter(|it| it.leaving.is_none()) {
             self.redirections = (self.redirections + 1).min(HEAD_STARTS.len() - 1);
+            self.detour_time = connected.link.dial_time;
         }
         self.begin_to_leave();
         self.addresses.prefer(leader);
@@ -586,7 +587,10 @@ impl Engine {
     }
 
     fn head_start(&self) -> Duration {
-        STAGGER * HEAD_STARTS[self.redirections]
+        match self.redirections {
+            0 => Duration::ZERO,
+            count => self.detour_time.max(STAGGER * HEAD_STARTS[count]),
+        }
     }
 
     /// How long an attempt holds the next round up. If no node answers in time, the link or this
@@ -606,8 +610,12 @@ impl Engine {
         let cluster = self.options.cluster;
         self.tasks.spawn(async move {
             let dialled = target.clone();
-            let mut dialling: Dialling =
-                Box::pin(async move { reach(&*dial, dialled, cluster).await });
+            let mut dialling: Dialling = Box::pin(async move {
+                let began = Instant::now();
+                let (mut link, greeting) = reach(&*dial, dialled, cluster).await?;
+                link.dial_time = began.elapsed();
+                Ok((link, greeting))
+            });
             match tokio::time::timeout(patience, &mut dialling).await {
                 Ok(result) => Report::Dialled(target, Box::new(result)),
                 Err(_) => Report::Overdue(target, dialling),

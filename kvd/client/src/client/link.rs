@@ -1,5 +1,7 @@
 //! Turns one connection to a node into two channels of frames.
 
+use std::time::Duration;
+
 use kvd_api::feature::Feature;
 use kvd_api::protocol::{RequestFrame, ResponseFrame};
 use raft_net::{FrameReceiver, FrameSender};
@@ -30,6 +32,8 @@ pub struct Link {
     pub(crate) protocol: u16,
     /// It does not use the address that was dialled.
     pub(crate) is_detour: bool,
+    /// How long the engine has waited for its greeting.
+    pub(crate) dial_time: Duration,
     /// Then a closed UDP port says nothing about it, and it ends with its node anyway.
     pub(crate) is_on_tcp: bool,
     /// Counts the packets that have arrived. A link without packets always gives 0.
@@ -80,6 +84,7 @@ impl Link {
             reader: tokio::spawn(reader(arrived)),
             protocol: Feature::BASE.client,
             is_detour: false,
+            dial_time: Duration::ZERO,
             is_on_tcp: false,
             packets: Box::new(|| 0),
         }

@@ -141,6 +141,25 @@ fn cluster_behind_a_distant_port_is_healthy() {
 }
 
 #[test]
+fn commands_with_short_waits_reach_each_member_behind_a_distant_port() {
+    with_firewall(|| {
+        let cluster = Cluster::steady();
+        cluster.kvctl_line("leader transfer n2").ok();
+        shut_out_clients(&cluster, "-s 127.0.0.9");
+        let proxy = Proxy::delayed(cluster.nodes[0].address, Duration::from_millis(250));
+        let kvctl = |line: &str| {
+            let line = format!("-e {} --timeout 20s {line}", proxy.address);
+            cluster.kvctl_line(&line).ok()
+        };
+        kvctl("node discard-log n3");
+        let look = kvctl("top --count 1 -o json");
+        assert_eq!(look.matches(r#""reachable":true"#).count(), 3, "{look}");
+        // Only the leader answers this.
+        kvctl("member remove n3 --dry-run");
+    });
+}
+
+#[test]
 fn one_port_of_ssh_is_enough() {
     let bin = target_dir().join("tools/ssh/bin");
     let sshd = bin.join("sshd").display().to_string();

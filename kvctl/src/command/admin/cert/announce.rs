@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kvd_api::protocol::Consistency;
 use kvd_api::rights::{Denials, RightsChange, RightsTable};
-use kvd_client::client::{Client, ClientOptions};
+use kvd_client::client::Client;
 use raft_net::pki::CertificateFacts;
 use raft_net::serial_of;
 
@@ -136,10 +136,7 @@ pub(super) async fn impatiently<T>(
     } else {
         PATIENCE
     };
-    let impatient = session.client_with(ClientOptions {
-        timeout,
-        ..session.options.clone()
-    });
+    let impatient = session.client_within(timeout);
     let connected = impatient.connect().await;
     impatient.close().await;
     connected?;

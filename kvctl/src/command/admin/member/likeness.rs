@@ -36,7 +36,7 @@ pub(super) async fn inherit(
     session: &Session,
 ) {
     let printer = &session.printer;
-    let health = impatient(session).cluster_health().await;
+    let health = impatient(session).await.cluster_health().await;
     let told = told(table, &health, printer);
     let limits = shared_limits(&told, printer);
     let mut ports = ports_in_use(new, table, &health, global);

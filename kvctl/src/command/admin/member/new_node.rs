@@ -13,7 +13,7 @@ use kvd_api::rights::Denials;
 use kvd_api::wording::{agreeing, counted};
 use kvd_client::bootstrap::{self, Extras};
 use kvd_client::bundle::{Bundle, JoinTerms, RevokedTerms};
-use kvd_client::client::{Client, ClientOptions, ClusterStatus, MemberList};
+use kvd_client::client::{Client, ClusterStatus, MemberList};
 use raft_net::ClusterId;
 
 use super::hosts;
@@ -241,7 +241,7 @@ pub(super) async fn bundles(
         args.ca_key.as_deref(),
         own,
     )?;
-    let health = impatient(session).cluster_health().await;
+    let health = impatient(session).await.cluster_health().await;
     let authority = authorities.for_new_nodes(&Trust::of(&health.survey))?;
     let mut hosts = hosts::common(client, &health.status, &session.printer).await?;
     hosts.extend_from_slice(&args.extras.host);
@@ -259,19 +259,13 @@ pub(super) async fn bundles(
 }
 
 /// A client that does not wait long for members that do not answer.
-pub(super) fn impatient(session: &Session) -> Client {
-    session.client_with(ClientOptions {
-        timeout: SILENCE,
-        ..session.options.clone()
-    })
+pub(super) async fn impatient(session: &Session) -> Client {
+    session.client_within(session.silence(SILENCE).await)
 }
 
 /// The status of the cluster, without a long wait for members that do not answer.
 pub(super) async fn impatient_status(session: &Session) -> Result<ClusterStatus, Fault> {
-    let mut status = impatient(session).cluster_status().await;
-    if status.answers().next().is_none() {
-        status = session.client().cluster_status().await;
-    }
+    let status = impatient(session).await.cluster_status().await;
     check_answered(&status, session.options.timeout)?;
     Ok(status)
 }

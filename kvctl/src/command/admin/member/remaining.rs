@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kvd_api::health::{assess, quorum_size};
 use kvd_api::protocol::Refusal;
-use kvd_client::client::{ClientError, ClientOptions, NodeReport, Reachability};
+use kvd_client::client::{ClientError, NodeReport, Reachability};
 
 use crate::connect::Session;
 use crate::fault::Fault;
@@ -16,10 +16,7 @@ const SILENCE: Duration = Duration::from_secs(2);
 
 /// Refuses the removal of these members if too few of the other voters can take a write.
 pub(super) async fn check_remaining(removed: &[String], session: &Session) -> Result<(), Fault> {
-    let client = session.client_with(ClientOptions {
-        timeout: SILENCE,
-        ..session.options.clone()
-    });
+    let client = session.client_within(session.silence(SILENCE).await);
     let status = client.cluster_status().await;
     let survey = status.survey(&client.concerns(&status).await);
     client.close().await;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use kvd_api::control::NodeOrder;
 use kvd_api::health::{Health, assess};
 use kvd_api::protocol::Quorum;
-use kvd_client::client::{Client, ClientOptions, ClusterStatus, NodeError, NodeReport};
+use kvd_client::client::{Client, ClusterStatus, NodeError, NodeReport};
 use tokio::time::{Instant, sleep};
 
 use super::targets;
@@ -68,11 +68,8 @@ pub(super) async fn stop(
             &format!("{name} can be started again only on its machine. Stop?"),
             global,
         )?;
+        let impatient = session.client_within(session.silence(SILENCE).await);
         outage.order(NodeOrder::Stop).await?;
-        let impatient = session.client_with(ClientOptions {
-            timeout: SILENCE,
-            ..session.options.clone()
-        });
         let is_gone = async || {
             matches!(
                 impatient.certificate(&outage.node).await,

@@ -4,7 +4,7 @@
 use std::time::{Duration, SystemTime};
 
 use kvd_api::status::NodeStatus;
-use kvd_client::client::{Client, ClientOptions};
+use kvd_client::client::Client;
 use kvd_timeline::Entry;
 use serde_json::Value;
 use tokio::sync::mpsc;
@@ -50,12 +50,10 @@ pub(super) struct Watcher {
 }
 
 impl Watcher {
-    pub(super) fn new(session: &Session, args: TopArgs, with_history: bool) -> Watcher {
-        let timeout = session.options.timeout.min(LOOK_TIME_MAX);
-        let client = session.client_with(ClientOptions {
-            timeout,
-            ..session.options.clone()
-        });
+    pub(super) async fn new(session: &Session, args: TopArgs, with_history: bool) -> Watcher {
+        let timeout = session.silence(LOOK_TIME_MAX).await;
+        let timeout = timeout.min(session.options.timeout);
+        let client = session.client_within(timeout);
         let history = if with_history { HISTORY } else { args.interval };
         Watcher {
             client,
