@@ -8,7 +8,7 @@ use kvd_tests::binaries;
 
 use super::Rehearsal;
 use super::operator::Procedure;
-use super::side::Side;
+use super::side::{Side, UNSTARTED};
 use super::step::{Node, Step};
 use super::verdict::{View, exception, further_losses, mark, wrong_data};
 use crate::etcd::tools;
@@ -97,8 +97,12 @@ impl Pair {
         let losses = self.on_both(Side::losses);
         let (etcd, kvd, unserved) = self.settle(is_further, must_succeed);
         let mut faults = wrong_data(&etcd, &kvd, &self.acknowledged);
+        let mut words = self.kvd.last_words(&kvd);
+        // The force has dropped a member that never started only on etcd's side.
+        if refusal.iter().any(|text| text.contains(UNSTARTED)) {
+            words += &self.kvd.ignored_forces();
+        }
         let outage = refusal.or(unserved);
-        let words = self.kvd.last_words(&kvd);
         let excuse = outage
             .as_ref()
             .and_then(|outage| exception(&format!("{outage}\n{words}")));

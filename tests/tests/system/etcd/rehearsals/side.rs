@@ -14,11 +14,8 @@ use super::verdict::{Losses, Served, View, mark};
 use crate::etcd::tools;
 
 /// Refusals of a change of members that end by themselves, and the time that they may last.
-const PASSING: [&str; 3] = [
-    "unhealthy cluster",
-    "in sync with leader",
-    "not enough started",
-];
+const PASSING: [&str; 3] = ["unhealthy cluster", "in sync with leader", UNSTARTED];
+pub(super) const UNSTARTED: &str = "not enough started";
 const PASSING_MAX: Duration = Duration::from_secs(15);
 
 /// Enough clients that each of three nodes nearly always has a lease and a watch.
@@ -206,6 +203,12 @@ impl Side {
             let answered = ended.filter(|(_, ran)| ran.code == 0);
             answered.map(|(node, ran)| (node, ran.text())).collect()
         })
+    }
+
+    /// What the nodes have said about each force that they have ignored.
+    pub(super) fn ignored_forces(&self) -> String {
+        self.run("grep -h -e '--force-new-cluster does nothing' n?.log")
+            .text()
     }
 
     /// The last complaints of each node that has been started and does not serve.
