@@ -8,7 +8,7 @@ use kvd_tests::binaries;
 
 use super::Rehearsal;
 use super::operator::Procedure;
-use super::side::{Side, UNSTARTED};
+use super::side::{PASSING, Side};
 use super::step::{Node, Step};
 use super::verdict::{View, exception, further_losses, mark, wrong_data};
 use crate::etcd::tools;
@@ -98,9 +98,12 @@ impl Pair {
         let (etcd, kvd, unserved) = self.settle(is_further, must_succeed);
         let mut faults = wrong_data(&etcd, &kvd, &self.acknowledged);
         let mut words = self.kvd.last_words(&kvd);
-        // The force has dropped a member that never started only on etcd's side.
-        if refusal.iter().any(|text| text.contains(UNSTARTED)) {
-            words += &self.kvd.ignored_forces();
+        // Such a force has dropped the absent members only on etcd's side.
+        if refusal
+            .iter()
+            .any(|text| PASSING.iter().any(|part| text.contains(part)))
+        {
+            words += &self.kvd.failed_forces();
         }
         let outage = refusal.or(unserved);
         let excuse = outage

@@ -14,8 +14,11 @@ use super::verdict::{Losses, Served, View, mark};
 use crate::etcd::tools;
 
 /// Refusals of a change of members that end by themselves, and the time that they may last.
-const PASSING: [&str; 3] = ["unhealthy cluster", "in sync with leader", UNSTARTED];
-pub(super) const UNSTARTED: &str = "not enough started";
+pub(super) const PASSING: [&str; 3] = [
+    "unhealthy cluster",
+    "in sync with leader",
+    "not enough started",
+];
 const PASSING_MAX: Duration = Duration::from_secs(15);
 
 /// Enough clients that each of three nodes nearly always has a lease and a watch.
@@ -205,10 +208,10 @@ impl Side {
         })
     }
 
-    /// What the nodes have said about each force that they have ignored.
-    pub(super) fn ignored_forces(&self) -> String {
-        self.run("grep -h -e '--force-new-cluster does nothing' n?.log")
-            .text()
+    /// What the nodes have said about each force that they have refused or ignored.
+    pub(super) fn failed_forces(&self) -> String {
+        let messages = "does not try again|force-new-cluster does nothing";
+        self.run(&format!("grep -hE '{messages}' n?.log")).text()
     }
 
     /// The last complaints of each node that has been started and does not serve.

@@ -72,6 +72,7 @@ fill() {
 # The last warnings and errors of node N since it has started, or has been ready. A refused force
 # counts until the node is ready, because it is also the reason why later starts have no quorum.
 complaints() {
+    touch "n$1.log" # A node may be killed before it has opened its log.
     awk '/kvd starts as etcd|Running: |ready to serve client requests/ { count = 0 }
         /ready to serve client requests/ { force = "" }
         !/"level":"(INFO|info)"/ { sub(/.*"msg":/, ""); if ($0 != lines[count]) lines[++count] = $0 }
