@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+use std::time::Duration;
 
 use kvd_api::cause::Limit;
 use kvd_api::protocol::Refusal;
@@ -157,6 +158,23 @@ impl Holder {
         }
         self.account.has_served_queue.store(true, Relaxed);
         self.charge(Kind::Answer, bytes)
+    }
+
+    /// As [`Holder::reserve`], for a caller that waits only this long. A modest one does not wait.
+    ///
+    /// # Errors
+    /// There was no room in time.
+    pub async fn reserve_within(
+        self: &Arc<Holder>,
+        bytes: usize,
+        time: Duration,
+    ) -> Result<Charge, Refusal> {
+        if let Some(charge) = self.try_charge(Kind::Answer, bytes) {
+            return Ok(charge);
+        }
+        let reserved = tokio::time::timeout(time, self.reserve(bytes)).await;
+        reserved
+            .map_err(|_| Limit::AnswerMemory.overloaded(self.account.budget.0.load(Relaxed) as u64))
     }
 
     /// Notes that it keeps a view of the present state. Of nested guards, the outer one counts.

@@ -7,7 +7,7 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 
 /// How long such work may keep the thread.
 const SLICE: Duration = Duration::from_micros(500);
@@ -15,7 +15,15 @@ const SLICE: Duration = Duration::from_micros(500);
 /// Steps between two looks at the clock. A step takes at most a few microseconds.
 const STEPS_PER_LOOK: u32 = 64;
 
+/// Looks at the clock after which a walk is long: about one slice of the quickest steps.
+const SHORT_WALK_LOOKS: u32 = 256;
+
+/// Long walks that run at a time. With equal turns for all, none would end before its client gives up.
+const LONG_WALKS_MAX: usize = 4;
+
 thread_local! {
+    /// Fair, so the oldest walk goes first.
+    static LONG_WALKS: Arc<Semaphore> = Arc::new(Semaphore::new(LONG_WALKS_MAX));
     /// The part of the present slice that is used.
     static USED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
     /// When the present slice began. The lock is the queue for the next one, and is fair.
@@ -27,6 +35,9 @@ thread_local! {
 pub struct TimeSlice {
     looked_at: Instant,
     steps: u32,
+    /// For a walk: its looks at the clock so far.
+    looks: Option<u32>,
+    place: Option<OwnedSemaphorePermit>,
 }
 
 impl TimeSlice {
@@ -35,10 +46,28 @@ impl TimeSlice {
         TimeSlice {
             looked_at: Instant::now(),
             steps: 0,
+            looks: None,
+            place: None,
         }
     }
 
+    /// Begins work that waits for nothing else. If it turns out to be long, it queues behind the older
+    /// long walks of the thread. Before any other wait, it must [leave that queue](TimeSlice::leave_queue).
+    pub fn begin_walk() -> TimeSlice {
+        TimeSlice {
+            looks: Some(0),
+            ..TimeSlice::begin()
+        }
+    }
+
+    /// Gives up the place of a long walk. Its next steps count as a new walk.
+    pub fn leave_queue(&mut self) {
+        self.place = None;
+        self.looks = self.looks.map(|_| 0);
+    }
+
     /// Counts a step, and lets other tasks run if the slice is over.
+    #[inline]
     pub async fn step(&mut self) {
         self.steps += 1;
         if self.steps == STEPS_PER_LOOK {
@@ -49,11 +78,17 @@ impl TimeSlice {
     /// As [`TimeSlice::step`], after work that may have taken a whole slice.
     pub async fn long_step(&mut self) {
         USED.set(USED.get() + self.looked_at.elapsed());
+        self.looks = self.looks.map(|looks| looks.saturating_add(1));
+        if self.looks == Some(SHORT_WALK_LOOKS) {
+            let place = Box::pin(LONG_WALKS.with(Arc::clone).acquire_owned()).await;
+            self.place = Some(place.expect("nobody closes the queue"));
+        }
         if USED.get() >= SLICE {
             // Boxed, because the state of every call would otherwise have room for the queue.
             Box::pin(TimeSlice::wait()).await;
         }
-        *self = TimeSlice::begin();
+        self.looked_at = Instant::now();
+        self.steps = 0;
     }
 
     /// Waits for a slice with time left. Work that cannot be divided calls it first.
@@ -72,6 +107,30 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     use super::*;
+
+    #[tokio::test]
+    async fn oldest_long_walks_end_before_the_newest_go_on() {
+        const LOOKS: usize = 2 * SHORT_WALK_LOOKS as usize;
+        let looks = Arc::new(AtomicUsize::new(0));
+        let walk = |_| {
+            let looks = looks.clone();
+            tokio::spawn(async move {
+                let mut time_slice = TimeSlice::begin_walk();
+                for _ in 0..LOOKS {
+                    time_slice.long_step().await;
+                    tokio::task::yield_now().await;
+                    looks.fetch_add(1, Ordering::Relaxed);
+                }
+                looks.load(Ordering::Relaxed)
+            })
+        };
+        let ends = futures_util::future::try_join_all((0..40).map(walk)).await;
+        let first_end = ends.unwrap().into_iter().min().unwrap();
+        assert!(
+            first_end <= (40 + LONG_WALKS_MAX) * LOOKS / 2,
+            "{first_end}"
+        );
+    }
 
     #[tokio::test]
     async fn short_task_does_not_wait_for_a_slice_of_each_long_one() {

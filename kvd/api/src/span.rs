@@ -58,18 +58,6 @@ impl Span {
     pub fn is_empty(&self) -> bool {
         !self.contains(self.start())
     }
-
-    /// A range with all keys of the span. It has more keys only if the span has no upper end.
-    pub fn covering(&self) -> KeyRange {
-        match self.clone() {
-            Span::Key(key) => KeyRange::Key(key),
-            Span::Between { start, .. } if *self == Span::prefix(start.clone()) => {
-                KeyRange::Prefix(start)
-            }
-            Span::Between { start, end } => KeyRange::Between { start, end },
-            Span::From(_) => KeyRange::All,
-        }
-    }
 }
 
 impl From<&KeyRange> for Span {

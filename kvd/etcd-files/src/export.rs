@@ -99,7 +99,7 @@ pub fn key_value(item: Item<'_>) -> KeyValue {
         create_revision: item.create_revision.cast_signed(),
         mod_revision: item.mod_revision.cast_signed(),
         version: item.version.cast_signed(),
-        value: item.to_value(),
+        value: item.value().into(),
         lease: item.lease.cast_signed(),
     }
 }

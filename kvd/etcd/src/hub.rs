@@ -4,21 +4,24 @@
 //! and costs nothing until one of its keys changes. A due one reads the history by itself, at the
 //! pace of its client, and parks when it has caught up. So the hub keeps no events for anybody.
 //!
+//! A watcher whose revision was dropped needs a proof. The hub makes one at a time, the oldest first,
+//! so that equal watchers share it and their streams go on meanwhile.
+//!
 //! A change of the rights makes all watchers due, and each checks its right in the view that it
 //! reads.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kvd_account::TimeSlice;
 use kvd_api::cause::Limit;
-use kvd_api::command::KeyRange;
 use kvd_api::protocol::Refusal;
 use kvd_api::quota::{Claim, Quotas};
 use kvd_api::span::Span;
 use kvd_etcd_proto::Error;
-use kvd_store::history::WatchIndex;
+use kvd_read::{Proofs, Puts, Resumed, WatchIndex, first_change};
+use kvd_store::history::NotKept;
 use kvd_store::store::Store;
 use kvd_store::view::{Freshness, View};
 use parking_lot::Mutex;
@@ -36,9 +39,8 @@ const VIEW_MS_MAX: u32 = 1_000;
 /// The pause while the node gets no changes.
 const CUT_OFF_PAUSE: Duration = Duration::from_millis(100);
 
-/// With more changed keys than this, all watchers are woken. They search in slices, which the index
-/// does not.
-const LOOKUPS_MAX: usize = 16_384;
+/// A view that may be the last owner of more deleted keys than this is dropped on another thread.
+const DROPPED_KEYS_MAX: usize = 16_384;
 
 /// Identifies a watcher. Ids are never used again.
 pub(crate) type WatcherId = u64;
@@ -48,6 +50,8 @@ pub(crate) struct Hub {
     state: Mutex<State>,
     /// There is a new subscription.
     wanted: Notify,
+    /// A watcher needs a proof.
+    proof_wanted: Notify,
 }
 
 #[derive(Default)]
@@ -56,6 +60,8 @@ struct State {
     latest: Option<Arc<View>>,
     watchers: HashMap<WatcherId, Watcher>,
     index: WatchIndex,
+    /// The watchers that wait for a proof, each with its next revision.
+    unproven: VecDeque<(WatcherId, u64)>,
     last_id: WatcherId,
     subscriptions: usize,
     quotas: Quotas,
@@ -64,10 +70,18 @@ struct State {
 }
 
 struct Watcher {
-    range: KeyRange,
+    span: Span,
     mailbox: Arc<Mailbox>,
-    is_parked: bool,
+    standing: Standing,
     _claim: Claim,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Standing {
+    Due,
+    Parked,
+    /// Its proof reads a view. Has the first revision after that view that may concern it.
+    Proving(Option<u64>),
 }
 
 #[derive(Default)]
@@ -77,11 +91,13 @@ struct Mailbox {
 }
 
 /// A watcher that has become due.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 pub(crate) struct Woken {
     pub(crate) id: WatcherId,
     /// No revision before this one has a change for it that it has not had.
     pub(crate) from: u64,
+    /// The outcome of its proof: the dropped puts that it gets first, or that it has missed a change.
+    pub(crate) proof: Option<Result<Option<Puts>, NotKept>>,
 }
 
 /// The watchers of one call. They end when it is dropped.
@@ -98,6 +114,7 @@ impl Hub {
             node,
             state: Mutex::default(),
             wanted: Notify::new(),
+            proof_wanted: Notify::new(),
         }
     }
 
@@ -127,8 +144,32 @@ impl Hub {
         self.state.lock().watchers.len()
     }
 
-    /// Follows the store while there are subscriptions. It never returns.
+    /// Does the work of the hub. It never returns.
     pub(crate) async fn run(&self) {
+        tokio::join!(self.follow_store(), self.make_proofs());
+    }
+
+    async fn make_proofs(&self) {
+        let mut proofs = Proofs::default();
+        loop {
+            self.proof_wanted.notified().await;
+            let mut time_slice = TimeSlice::begin();
+            let next = || self.state.lock().begin_proof();
+            while let Some((id, span, from, view)) = next() {
+                let resumed = proofs
+                    .resume(&view.store, &span, from, &mut time_slice)
+                    .await;
+                self.state
+                    .lock()
+                    .end_proof(id, resumed, view.store.revision());
+                drop(view);
+                time_slice.long_step().await;
+            }
+        }
+    }
+
+    /// Follows the store while there are subscriptions.
+    async fn follow_store(&self) {
         loop {
             let next = self.state.lock().next_change();
             match next {
@@ -187,16 +228,12 @@ impl State {
         let seen_keys = seen.map_or(0, Store::key_count);
         if seen.is_some_and(|seen| seen.rights().changed_at() != view.store.rights().changed_at()) {
             self.wake_all(from);
-        } else if from <= view.store.revision() && !self.watchers.is_empty() {
-            match changed_keys(&view.store, from) {
-                Some(keys) => self.wake(self.index.concerned(keys), from),
-                None => self.wake_all(from),
-            }
+        } else if from <= view.store.revision() {
+            self.wake(self.index.woken(&view.store, from), from);
         }
         let removed = seen_keys.saturating_sub(view.store.key_count());
         let before = self.latest.replace(Arc::new(view));
-        if removed > LOOKUPS_MAX {
-            // The view may be the last owner of all that a large deletion has replaced.
+        if removed > DROPPED_KEYS_MAX {
             tokio::task::spawn_blocking(move || drop(before));
         }
     }
@@ -215,26 +252,75 @@ impl State {
 
     fn wake(&mut self, ids: impl IntoIterator<Item = WatcherId>, from: u64) {
         for id in ids {
-            let parked = self.watchers.get_mut(&id).filter(|it| it.is_parked);
-            let Some(watcher) = parked else { continue };
-            watcher.is_parked = false;
-            watcher.mailbox.woken.lock().push(Woken { id, from });
-            watcher.mailbox.news.notify_one();
+            let Some(watcher) = self.watchers.get_mut(&id) else {
+                continue;
+            };
+            match &mut watcher.standing {
+                Standing::Due => {}
+                Standing::Parked => watcher.wake(Woken {
+                    id,
+                    from,
+                    proof: None,
+                }),
+                Standing::Proving(first) => _ = first.get_or_insert(from),
+            }
         }
+    }
+
+    /// The next watcher that needs a proof, with its span, its next revision, and the view to read.
+    fn begin_proof(&mut self) -> Option<(WatcherId, Span, u64, Arc<View>)> {
+        loop {
+            let (id, from) = self.unproven.pop_front()?;
+            let Some(watcher) = self.watchers.get_mut(&id) else {
+                continue;
+            };
+            let Some(view) = self.latest.clone() else {
+                watcher.wake(Woken {
+                    id,
+                    from,
+                    proof: None,
+                });
+                continue;
+            };
+            watcher.standing = Standing::Proving(None);
+            return Some((id, watcher.span.clone(), from, view));
+        }
+    }
+
+    /// The proof has read a view of this revision. The index has covered all later ones, which may have
+    /// been dropped by now.
+    fn end_proof(&mut self, id: WatcherId, resumed: Result<Resumed, NotKept>, revision: u64) {
+        let latest = self
+            .latest
+            .as_ref()
+            .map_or(revision, |view| view.store.revision());
+        let Some(watcher) = self.watchers.get_mut(&id) else {
+            return;
+        };
+        let from = match (&resumed, watcher.standing) {
+            (Ok(Resumed { next, .. }), Standing::Proving(woken)) if *next > revision => {
+                woken.unwrap_or(latest + 1)
+            }
+            (Ok(Resumed { next, .. }), _) => *next,
+            (Err(_), _) => 0,
+        };
+        let proof = Some(resumed.map(|resumed| resumed.puts));
+        watcher.wake(Woken { id, from, proof });
     }
 
     fn remove(&mut self, id: WatcherId) {
         if let Some(watcher) = self.watchers.remove(&id) {
-            self.index.remove(&watcher.range, id);
+            self.index.remove(&watcher.span, id);
         }
     }
 }
 
-/// The keys that have changed from a revision on; `None` if they are too many or not kept.
-fn changed_keys(store: &Store, from: u64) -> Option<Vec<&[u8]>> {
-    let keys = (store.oldest_held_change() <= from).then(|| store.changed_keys(from))?;
-    let keys: Vec<&[u8]> = keys.take(LOOKUPS_MAX + 1).collect();
-    (keys.len() <= LOOKUPS_MAX).then_some(keys)
+impl Watcher {
+    fn wake(&mut self, woken: Woken) {
+        self.standing = Standing::Due;
+        self.mailbox.woken.lock().push(woken);
+        self.mailbox.news.notify_one();
+    }
 }
 
 impl Subscription {
@@ -279,12 +365,11 @@ impl Subscription {
         })?;
         state.last_id += 1;
         let id = state.last_id;
-        let range = span.covering();
-        state.index.add(&range, id);
+        state.index.add(span, id);
         let watcher = Watcher {
-            range,
+            span: span.clone(),
             mailbox: self.mailbox.clone(),
-            is_parked: false,
+            standing: Standing::Due,
             _claim: claim,
         };
         state.watchers.insert(id, watcher);
@@ -309,9 +394,19 @@ impl Subscription {
             view.store.revision() < next && view.store.rights().changed_at() == rights_changed_at
         });
         if let Some(watcher) = state.watchers.get_mut(&id) {
-            watcher.is_parked = has_caught_up;
+            watcher.standing = if has_caught_up {
+                Standing::Parked
+            } else {
+                Standing::Due
+            };
         }
         has_caught_up
+    }
+
+    /// Orders the proof for a due watcher whose next revision was dropped. It is woken with the outcome.
+    pub(crate) fn prove(&self, id: WatcherId, next: u64) {
+        self.hub.state.lock().unproven.push_back((id, next));
+        self.hub.proof_wanted.notify_one();
     }
 
     /// The hub's latest revision, and the watchers that have become due up to it.
@@ -341,7 +436,7 @@ impl Subscription {
         let found = loop {
             let view = self.latest()?;
             authorize(&view)?;
-            if let Some(found) = first_change(&view.store, spans, next).await {
+            if let Some(found) = first_change_of_any(&view.store, spans, next).await {
                 break found;
             }
             next = next.max(view.store.revision() + 1);
@@ -368,20 +463,14 @@ impl Subscription {
     }
 }
 
-async fn first_change(store: &Store, spans: &[Span], from: u64) -> Option<u64> {
+async fn first_change_of_any(store: &Store, spans: &[Span], from: u64) -> Option<u64> {
     let mut time_slice = TimeSlice::begin();
     let mut first = None;
     for span in spans {
-        let Ok(visits) = store.visit_events(span, from) else {
+        let Ok(found) = first_change(store, span, from, &mut time_slice).await else {
             return Some(store.revision());
         };
-        for (revision, event) in visits {
-            if event.is_some() {
-                first = Some(revision.min(first.unwrap_or(revision)));
-                break;
-            }
-            time_slice.step().await;
-        }
+        first = first.into_iter().chain(found).min();
     }
     first
 }

@@ -15,7 +15,6 @@
 
 mod call;
 mod caller;
-mod counts;
 mod dispatch;
 mod hub;
 mod metrics;

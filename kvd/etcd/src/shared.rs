@@ -7,6 +7,7 @@ use std::time::Duration;
 use kvd_api::auth::{ETCD_LISTENER, Principal, Role};
 use kvd_api::profile::Profile;
 use kvd_etcd_proto::{Error, ResponseHeader};
+use kvd_read::Counts;
 use kvd_store::view::Freshness;
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
@@ -14,7 +15,6 @@ use tokio::time::Instant;
 use tonic::Status;
 
 use crate::call::ms_until;
-use crate::counts::Counts;
 use crate::hub::Hub;
 use crate::metrics::Metrics;
 use crate::node::Node;
@@ -22,9 +22,6 @@ use crate::phase::Phase;
 use crate::service::watch::Recent;
 use crate::views::Views;
 use crate::writer::Writer;
-
-/// Long lists that are sorted at a time. Each takes a tree of a few MiB.
-const LARGE_SORTS_MAX: usize = 2;
 
 /// Writes in flight that compare whole spans. Each may take milliseconds of every node's loop.
 const WIDE_WRITES_MAX: usize = 4;
@@ -53,7 +50,6 @@ pub(crate) struct Shared {
     pub(crate) phase: watch::Sender<Phase>,
     /// Each call that has no user yet holds a clone.
     pub(crate) unproven_calls: Arc<()>,
-    pub(crate) large_sorts: Arc<Semaphore>,
     pub(crate) wide_writes: Arc<Semaphore>,
     /// The bytes of unfinished requests on all connections.
     pub(crate) receiving: Arc<Semaphore>,
@@ -78,7 +74,6 @@ impl Shared {
             is_drained: watch::Sender::new(false),
             phase: watch::Sender::default(),
             unproven_calls: Arc::default(),
-            large_sorts: Arc::new(Semaphore::new(LARGE_SORTS_MAX)),
             wide_writes: Arc::new(Semaphore::new(WIDE_WRITES_MAX)),
             receiving: Arc::new(Semaphore::new(receiving_bytes)),
             writers: Mutex::default(),

@@ -10,6 +10,7 @@ mod large_write;
 mod list;
 mod read_ahead;
 mod response;
+mod shown;
 mod sink;
 mod windows;
 
@@ -29,8 +30,9 @@ use crate::shared::Shared;
 pub(crate) use answer::Answer;
 pub(crate) use body::Body;
 pub(crate) use incoming::Incoming;
-pub(crate) use list::{List, Listed, Lister, Out, SHORT_BYTES};
+pub(crate) use list::{Element, List, Listed, Lister, Out, SHORT_BYTES};
 pub(crate) use response::{json, refusal, stream, text, typed, unary, wrong_method};
+pub(crate) use shown::{Shown, ShownEvent};
 pub(crate) use sink::{Sink, unless_ended};
 pub(crate) use windows::Windows;
 
@@ -82,6 +84,11 @@ impl Field {
     /// The number that announces the field in protobuf: the tag, and that a length follows.
     fn key(self) -> usize {
         self.tag << 3 | 2
+    }
+
+    /// The size of the field in protobuf, with a value of this length.
+    fn size(self, length: usize) -> usize {
+        prost::length_delimiter_len(self.key()) + prost::length_delimiter_len(length) + length
     }
 
     /// Appends what comes before a value of this length in protobuf.

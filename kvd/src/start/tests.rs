@@ -207,7 +207,7 @@ impl World {
         let items = store.visit_items(&all, store.revision()).unwrap();
         let values = items
             .flatten()
-            .map(|item| item.value.escape_ascii().to_string());
+            .map(|item| item.value().escape_ascii().to_string());
         values.collect()
     }
 }

@@ -151,7 +151,7 @@ fn count_less(keys: &[Key], key: &[u8]) -> usize {
 
 /// Brings keys into the cache of the processor. The loop is so short that the processor waits for
 /// many of them at once.
-fn fetch<'a>(keys: impl Iterator<Item = &'a Key>) {
+pub(crate) fn fetch<'a>(keys: impl Iterator<Item = &'a Key>) {
     let first_bytes = keys.filter_map(|key| key.as_slice().first());
     std::hint::black_box(first_bytes.fold(0, |mixed, byte| mixed ^ byte));
 }

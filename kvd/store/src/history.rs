@@ -33,24 +33,23 @@ use super::record::Record;
 use super::transaction::Changed;
 
 mod authors;
-mod changed;
-mod changes;
 mod cuts;
 mod deletions;
-mod index;
+mod item;
 mod past;
 mod search;
 mod spared;
+mod touched;
 mod visits;
 
 pub(crate) use authors::{Signature, Signer};
-pub use changed::ChangedKeys;
-pub use changes::NotKept;
-pub use cuts::Cut;
+pub use cuts::{Cut, Trace};
 pub(crate) use deletions::Deletions;
-pub use index::WatchIndex;
-pub use past::PastPage;
-pub use visits::{ByRevision, Event, Item, Visits};
+pub use item::{Item, Kept, Value};
+pub use past::Keys;
+pub use touched::ChangedKeys;
+pub(crate) use touched::Touched;
+pub use visits::{ByRevision, Event, NotKept, Visits};
 
 /// What a changed key counts beside its name and the past value. Snapshots and hashes depend on
 /// this number. The memory that it takes is less.
@@ -100,25 +99,6 @@ pub(crate) struct Dated {
     /// [`History::added_bytes`] after this change. The difference between two revisions is the
     /// size of the history between them.
     pub(crate) added_bytes: u64,
-}
-
-/// The changed keys, each one once.
-#[derive(Debug, Clone)]
-pub(crate) enum Touched {
-    /// The key with the record that it held before.
-    Overwritten(Key),
-    /// What the key held before is in [`History::past`], or nothing.
-    One(Key),
-    Many(Arc<[Key]>),
-}
-
-impl Touched {
-    pub(crate) fn as_slice(&self) -> &[Key] {
-        match self {
-            Touched::Overwritten(key) | Touched::One(key) => std::slice::from_ref(key),
-            Touched::Many(keys) => keys,
-        }
-    }
 }
 
 /// Whether the record that an overwrite ended at this revision is in [`History::past`]. Mixes the
@@ -177,7 +157,7 @@ impl History {
             Ok([only]) => Touched::One(self.keep_past(revision, only)),
             Err(many) => {
                 let keep = |changed| self.keep_past(revision, changed);
-                Touched::Many(many.into_iter().map(keep).collect())
+                Touched::many(many.into_iter().map(keep))
             }
         };
         self.add(revision, log_time_ms, keys);
@@ -273,18 +253,23 @@ impl History {
         Some(old)
     }
 
+    /// The first entry of [`History::past`] for a key that has ended after this revision.
+    fn next_past(&self, key: &Key, after: u64) -> Option<&(Key, u64)> {
+        let start = (key.clone(), after);
+        let (found, ()) = self.past.iter_from(Bound::Excluded(&start)).next()?;
+        (found.0 == *key).then_some(found)
+    }
+
     /// The next revisions after this one that changed a key, in order. There is at least one unless
     /// the key was not changed any more, but they may not be all. `live` is the record of the key.
     pub(crate) fn next_changes(&self, key: &Key, after: u64, live: Option<&Record>) -> Vec<u64> {
-        let start = (key.clone(), after);
-        let found = self.past.iter_from(Bound::Excluded(&start)).next();
-        let ended = found.and_then(|((found, ended), _)| (found == key).then_some(*ended));
+        let ended = self.next_past(key, after).map(|(_, ended)| *ended);
         // Without a past record the key was not deleted since.
-        let last = ended.or(live.map(|live| live.numbers().mod_revision));
+        let last = ended.or(live.map(Record::mod_revision));
         let is_later = |revision: &u64| *revision > after;
         let earlier = |revision: &u64| {
             let before = self.before(key, *revision)?;
-            Some(before.numbers().mod_revision).filter(is_later)
+            Some(before.mod_revision()).filter(is_later)
         };
         let mut changes: Vec<u64> = std::iter::successors(last.filter(is_later), earlier).collect();
         changes.reverse();

@@ -4,8 +4,6 @@ use std::borrow::Borrow;
 use std::cmp::Ordering;
 use std::fmt;
 
-use bytes::Bytes;
-
 use crate::record::{Numbers, Record};
 
 /// A record that compares as the bytes of its key. So no map needs a copy of these bytes.
@@ -33,11 +31,6 @@ impl Key {
     #[inline]
     pub(crate) fn as_slice(&self) -> &[u8] {
         self.0.key()
-    }
-
-    /// Copies the bytes of the key.
-    pub(crate) fn to_bytes(&self) -> Bytes {
-        Bytes::copy_from_slice(self.as_slice())
     }
 
     /// The length of the key in bytes.

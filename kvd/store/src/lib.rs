@@ -87,6 +87,8 @@ pub use snapshot::{
     SnapshotContext, SnapshotError, SnapshotHeader, SnapshotReader, SnapshotWriter,
 };
 pub use store::{Applied, ApplyRefusal, MachineRefusal, Store};
+#[doc(hidden)]
+pub use transaction::Room;
 
 /// The wildcard arm for a variant of a command. Skipping it would make replicas differ.
 #[track_caller]

@@ -45,11 +45,7 @@ impl Numbers {
 
     /// The numbers of a key after a write at this revision.
     pub(crate) fn after(old: Option<&Record>, revision: u64, lease: u64, mark: Mark) -> Numbers {
-        // The mark comes last, and would take as long to decode as all the others.
-        let front = |old: &Record| {
-            postcard::from_bytes(old.after_key()).expect("the numbers follow the key")
-        };
-        let [_, create_revision, _, version] = old.map_or([0, revision, 0, 0], front);
+        let [_, create_revision, _, version] = old.map_or([0, revision, 0, 0], Record::front);
         Numbers {
             create_revision,
             mod_revision: revision,
@@ -133,6 +129,23 @@ impl Record {
 
     pub(crate) fn numbers(&self) -> Numbers {
         postcard::from_bytes(self.after_key()).expect("the numbers follow the key")
+    }
+
+    /// The numbers without the mark, which would take as long to decode as all the others.
+    #[inline]
+    pub(crate) fn front(&self) -> [u64; 4] {
+        postcard::from_bytes(self.after_key()).expect("the numbers follow the key")
+    }
+
+    #[inline]
+    pub(crate) fn create_revision(&self) -> u64 {
+        let (_, created): (u64, u64) =
+            postcard::from_bytes(self.after_key()).expect("the numbers follow the key");
+        created
+    }
+
+    pub(crate) fn mod_revision(&self) -> u64 {
+        self.front()[2]
     }
 
     pub(crate) fn has_lease(&self) -> bool {

@@ -21,7 +21,9 @@ use super::store::Store;
 use crate::mark::Mark;
 
 /// The remaining room in an answer.
-pub(crate) struct Room {
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Room {
     items: usize,
     bytes: usize,
     empty: bool,
@@ -41,7 +43,7 @@ impl Room {
 
     /// Takes room for one item. The first item always fits, because it could never be read
     /// otherwise.
-    pub(crate) fn take(&mut self, bytes: usize) -> bool {
+    pub fn take(&mut self, bytes: usize) -> bool {
         let bytes = bytes + ITEM_BYTES;
         if !self.empty && (self.items == 0 || self.bytes < bytes) {
             return false;
@@ -54,7 +56,7 @@ impl Room {
 }
 
 /// The size of a record in the answer to a query.
-pub(crate) fn answer_bytes(record: &Record, query: &RangeQuery) -> usize {
+fn answer_bytes(record: &Record, query: &RangeQuery) -> usize {
     if query.keys_only {
         record.key().len()
     } else {
@@ -63,7 +65,7 @@ pub(crate) fn answer_bytes(record: &Record, query: &RangeQuery) -> usize {
 }
 
 /// A record as a query returns it.
-pub(crate) fn answer_item(record: &Record, query: &RangeQuery) -> KeyValue {
+fn answer_item(record: &Record, query: &RangeQuery) -> KeyValue {
     if query.keys_only {
         record.to_item_without_value()
     } else {
@@ -93,7 +95,7 @@ pub(crate) fn elements_of<'a>(
 }
 
 /// The later one of the start of a range and the last key of the previous page.
-pub(crate) fn latest(start: Bound<Bytes>, after: Option<&Bytes>) -> Bound<Bytes> {
+fn latest(start: Bound<Bytes>, after: Option<&Bytes>) -> Bound<Bytes> {
     let Some(after) = after else { return start };
     match start {
         Bound::Included(key) if key > *after => Bound::Included(key),
@@ -104,7 +106,7 @@ pub(crate) fn latest(start: Bound<Bytes>, after: Option<&Bytes>) -> Bound<Bytes>
     }
 }
 
-pub(crate) fn is_before(key: &[u8], end: &Bound<Bytes>) -> bool {
+fn is_before(key: &[u8], end: &Bound<Bytes>) -> bool {
     match end {
         Bound::Unbounded => true,
         Bound::Included(end) => key <= &end[..],
@@ -223,6 +225,25 @@ pub(crate) struct Execution<'a> {
 }
 
 impl Store {
+    /// The room of an answer that has at most about this many bytes, in elements of this size.
+    #[doc(hidden)]
+    pub fn answer_room(&self, bytes: usize, element_bytes: usize) -> Room {
+        let mut room = Room::new(&self.limits);
+        room.bytes = room.bytes.min(bytes);
+        room.items = room.items.min(bytes.div_ceil(element_bytes));
+        room
+    }
+
+    /// The lease of each of these keys; 0 for none.
+    pub fn leases_of(&self, items: &[KeyValue]) -> Vec<u64> {
+        let lease_of = |item: &KeyValue| {
+            self.data
+                .get(&item.key)
+                .map_or(0, |record| record.numbers().lease)
+        };
+        items.iter().map(lease_of).collect()
+    }
+
     /// Begins to run a command that is not nested.
     pub(crate) fn execution(&mut self, reads: Reads) -> Execution<'_> {
         Execution {

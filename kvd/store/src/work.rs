@@ -50,7 +50,14 @@ impl Store {
             Part::RevokeLease(id) => of_lease(&id),
             Part::ExpireLeases(ids) => ids.iter().map(of_lease).sum(),
             Part::RenewLeases(ids) => ids.len() as u64,
-            Part::DropHistory => self.changed_keys(0).zip(0..=ceiling).count() as u64,
+            Part::DropHistory => {
+                let changes = self
+                    .history
+                    .iter()
+                    .flat_map(|history| history.changes.iter());
+                let keys = changes.flat_map(|(_, change)| change.keys.as_slice());
+                keys.zip(0..=ceiling).count() as u64
+            }
             Part::Put { .. }
             | Part::Increment(_)
             | Part::Mark(_)

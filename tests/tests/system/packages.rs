@@ -66,10 +66,12 @@ fn first_programs_run_twice_with_the_unpacked_packages() {
 
 /// All libraries, also those without a first program.
 fn libraries() -> impl Iterator<Item = &'static str> {
-    LIBRARIES
-        .map(|(name, _)| name)
-        .into_iter()
-        .chain(["kvd-account", "kvd-core", "kvd-etcd-files"])
+    LIBRARIES.map(|(name, _)| name).into_iter().chain([
+        "kvd-account",
+        "kvd-core",
+        "kvd-etcd-files",
+        "kvd-read",
+    ])
 }
 
 fn unpack(name: &str, builds: &Path, dir: &Path) {

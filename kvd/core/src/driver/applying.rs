@@ -162,7 +162,7 @@ impl Driver {
         let replica = &mut self.replica;
         self.watches.wake(replica);
         let before = std::mem::replace(&mut replica.store, outcome.store);
-        self.watches.wake_by(&outcome.changed, replica);
+        self.watches.wake(replica);
         let agreed = before.agreed();
         replica.helper.discard(before);
         self.follow_command(&entry, Some(outcome.applied), agreed);

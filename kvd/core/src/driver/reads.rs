@@ -18,7 +18,8 @@ use std::collections::BTreeMap;
 use kvd_api::cause::Limit;
 use kvd_api::command::RangeQuery;
 use kvd_api::protocol::{Consistency, Refusal, Response};
-use kvd_store::history::{NotKept, PastPage};
+use kvd_read::pages::{self, PastPage};
+use kvd_store::history::NotKept;
 use kvd_store::store::Store;
 use raft_core::{LogIndex, ReadId, ReadState, Storage as _};
 
@@ -423,7 +424,7 @@ fn page(store: &Store, query: &RangeQuery, leases: KeyLeases, local: bool) -> Re
             local,
         },
         KeyLeases::Shown => Response::RangeWithLeases {
-            leases: store.leases_at(result.revision, &result.items),
+            leases: store.leases_of(&result.items),
             result,
             applied,
             local,
@@ -435,13 +436,19 @@ fn past(revision: u64, query: &RangeQuery, leases: KeyLeases, replica: &Replica)
     if let Some(refusal) = history::without_history(replica) {
         return Response::Refused(refusal);
     }
-    match replica.store.query_at(revision, query) {
-        Ok(PastPage { items, after }) if leases == KeyLeases::Shown => Response::PastWithLeases {
-            leases: replica.store.leases_at(revision, &items),
+    match pages::past(&replica.store, revision, query) {
+        Ok(PastPage { items, after, .. }) if leases == KeyLeases::Hidden => {
+            Response::Past { items, after }
+        }
+        Ok(PastPage {
+            items,
+            leases,
+            after,
+        }) => Response::PastWithLeases {
+            leases,
             items,
             after,
         },
-        Ok(PastPage { items, after }) => Response::Past { items, after },
         Err(NotKept { oldest, newest }) => Response::Refused(Refusal::NoSuchRevision {
             asked: revision,
             oldest,

@@ -19,7 +19,9 @@ use kvd_api::history::{Changes, Position, WatchQuery};
 use kvd_api::limits::{self, CommandLimits};
 use kvd_api::protocol::{Refusal, Response};
 use kvd_api::quota::{Claim, Quotas};
-use kvd_store::history::{ChangedKeys, WatchIndex};
+use kvd_api::span::Span;
+use kvd_read::pages::{self, Work};
+use kvd_read::{Proofs, WatchIndex};
 use raft_core::{ReadId, ReadState};
 
 use self::progress::Progress;
@@ -37,9 +39,6 @@ const VISIT_BYTES: usize = 8;
 /// The same for a step of the proof that dropped revisions had nothing for a watcher. It looks up a
 /// past record.
 const PROOF_STEP_BYTES: usize = 256;
-
-/// With more changed keys than this, all requests are checked instead of looking up each key.
-const LOOKUPS_MAX: usize = 65_536;
 
 /// Election timeouts without a leader after which watchers are sent to other nodes: this one may be
 /// cut off.
@@ -95,6 +94,7 @@ pub(super) struct Watches {
     /// Each HTTP request is a client that leaves, which must not cost a look at all watchers.
     by_client: BTreeSet<(ClientId, WaitId)>,
     index: WatchIndex,
+    proofs: Proofs,
     /// Requests that are new or match a change, and have not read the history yet.
     due: Paced<Waiting>,
     last: WaitId,
@@ -168,17 +168,16 @@ impl Watches {
 
     /// Reads the history for a request. It is answered, or waits for the revisions after `seen`.
     fn look(&mut self, mut request: Waiting, replica: &mut Replica) {
-        let mut proof_steps = 0;
+        let mut work = Work::default();
         let found = request
             .authorize(replica)
-            .and_then(|()| changes(&request, replica, &mut proof_steps));
-        let visits = found.as_ref().map_or(0, |(_, visits)| *visits);
-        self.due.spend((visits + 1) * VISIT_BYTES);
-        self.due.spend(proof_steps * PROOF_STEP_BYTES);
+            .and_then(|()| changes(&request, replica, &mut self.proofs, &mut work));
+        self.due.spend((work.visits + 1) * VISIT_BYTES);
+        self.due.spend(work.proof_steps * PROOF_STEP_BYTES);
         let response = match found {
-            Ok((changes, _)) if is_news(&changes) => request.response(changes, replica),
+            Ok(changes) if is_news(&changes) => request.response(changes, replica),
             Err(refusal) => Response::Refused(refusal),
-            Ok((changes, _)) => match self.find_place(&mut request, replica.watchers_max) {
+            Ok(changes) => match self.find_place(&mut request, replica.watchers_max) {
                 Ok(()) => {
                     (request.query.from, request.has_begun) = (changes.next, true);
                     return self.add(request);
@@ -268,32 +267,9 @@ impl Watches {
         if seen == newest || self.waiting.is_empty() {
             return;
         }
-        let is_kept = replica.store.oldest_change() <= seen + 1;
-        let keys = replica.store.changed_keys(seen + 1);
-        let keys: Vec<&[u8]> = keys.take(LOOKUPS_MAX + 1).collect();
-        let woken = if seen < newest && is_kept && keys.len() <= LOOKUPS_MAX {
-            self.index.concerned(keys)
-        } else {
-            // The store was replaced, or has advanced a lot.
-            self.waiting.keys().copied().collect()
-        };
-        self.queue(woken, seen);
-    }
-
-    /// As [`Watches::wake`], if a heavy entry has made the only new revision.
-    pub(super) fn wake_by(&mut self, changed: &ChangedKeys, replica: &Replica) {
-        if replica.store.oldest_change() > self.seen + 1 {
-            return self.wake(replica);
-        }
-        let seen = std::mem::replace(&mut self.seen, replica.store.revision());
-        let waiting = self.waiting.iter();
-        let woken = waiting.filter(|(_, it)| changed.touch(&it.query.range));
-        self.queue(woken.map(|(wait, _)| *wait).collect(), seen);
-    }
-
-    /// Lets waiting requests read the history after the revision `seen`.
-    fn queue(&mut self, woken: BTreeSet<WaitId>, seen: u64) {
-        for wait in woken {
+        // After a replacement by an older state, the history says nothing about what was seen.
+        let from = if seen < newest { seen + 1 } else { 0 };
+        for wait in self.index.woken(&replica.store, from) {
             let mut request = self.remove(wait);
             // Earlier revisions had nothing for this request, and may have been dropped since.
             request.query.from = request.query.from.max(Position::at(seen + 1));
@@ -303,7 +279,7 @@ impl Watches {
 
     fn add(&mut self, waiting: Waiting) {
         self.last += 1;
-        self.index.add(&waiting.query.range, self.last);
+        self.index.add(&Span::from(&waiting.query.range), self.last);
         self.deadlines.insert((waiting.deadline, self.last));
         self.by_client.insert((waiting.by.client, self.last));
         self.waiting.insert(self.last, waiting);
@@ -313,7 +289,7 @@ impl Watches {
         let waiting = self.waiting.remove(&wait).expect("the request waits");
         self.deadlines.remove(&(waiting.deadline, wait));
         self.by_client.remove(&(waiting.by.client, wait));
-        self.index.remove(&waiting.query.range, wait);
+        self.index.remove(&Span::from(&waiting.query.range), wait);
         waiting
     }
 
@@ -418,21 +394,27 @@ fn is_news(changes: &Changes) -> bool {
 fn changes(
     request: &Waiting,
     replica: &Replica,
-    proof_steps: &mut usize,
-) -> Result<(Changes, usize), Refusal> {
+    proofs: &mut Proofs,
+    work: &mut Work,
+) -> Result<Changes, Refusal> {
     if let Some(refusal) = history::without_history(replica) {
         return Err(refusal);
     }
     // With little memory, many watchers get short answers instead of waiting for each other.
     let bytes = (replica.readers.room / 16).max(SMALL_ANSWER_BYTES / 4);
-    replica
-        .store
-        .changes_with_proof(&request.query, bytes, request.has_begun, proof_steps)
-        .map_err(|kept| Refusal::NoSuchRevision {
-            asked: request.query.from.revision,
-            oldest: kept.oldest,
-            newest: kept.newest,
-        })
+    pages::changes(
+        &replica.store,
+        &request.query,
+        bytes,
+        request.has_begun,
+        proofs,
+        work,
+    )
+    .map_err(|kept| Refusal::NoSuchRevision {
+        asked: request.query.from.revision,
+        oldest: kept.oldest,
+        newest: kept.newest,
+    })
 }
 
 #[cfg(test)]

@@ -264,11 +264,21 @@ fn many_proofs_for_watchers_from_before_a_cut_take_many_turns() {
         let answer = world.answer(first).unwrap();
         assert_eq!(matches!(answer, Response::Refused(_)), is_refused);
 
-        let request = Request::Watch {
-            query: WatchQuery::new(queue(), Position::at(from)),
-            timeout_ms: 1_000,
+        // Watchers of equal ranges would share their proof.
+        let ask = |number| {
+            let (start, end) = ("q/".into(), format!("r{number}").into());
+            let query = WatchQuery::new(KeyRange::Between { start, end }, Position::at(from));
+            world.ask(
+                1,
+                Request::Watch {
+                    query,
+                    timeout_ms: 1_000,
+                },
+            )
         };
-        let most = most_answers_to_copies(&mut world, &request);
+        let requests: Vec<u64> = (0..300).map(ask).collect();
+        world.settle();
+        let most = most_answers_in_a_turn(&mut world, &requests);
         assert!(most <= 50, "{most} answers in one turn, {changed_key}");
     }
 }

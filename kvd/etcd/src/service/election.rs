@@ -9,6 +9,7 @@ use kvd_store::view::View;
 use prost::Message;
 use tonic::Status;
 
+use super::keys::key_value;
 use super::queue;
 use crate::call::Call;
 use crate::wire::{self, Answer, SHORT_BYTES, Sink};
@@ -96,6 +97,7 @@ pub(crate) async fn observe(
         call.may_read(&view, &queue)?;
         revision = revision.max(view.store.oldest_revision());
         let leader = queue::holder(&view, &queue, revision).await?;
+        let leader = leader.map(|leader| key_value(leader.item()));
         drop(view);
         if leader.is_some() && leader != told {
             let (header, kv) = (call.header(revision), leader.clone());

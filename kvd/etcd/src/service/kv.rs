@@ -7,7 +7,6 @@
 mod plain;
 mod range;
 mod report;
-mod selection;
 mod translate;
 
 use std::sync::Arc;

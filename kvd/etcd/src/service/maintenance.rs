@@ -206,18 +206,20 @@ pub(crate) async fn hash_kv(call: &Call, request: HashKvRequest) -> Result<Answe
 
 /// A CRC-32 of this node's keys at a revision, with their values, versions and leases.
 async fn hash_at(call: &Call, revision: i64) -> Result<HashKvResponse, Status> {
+    /// The CRC is quick only for long pieces.
+    const HASHED_BYTES: usize = 4 << 10;
     let (view, all) = (call.view(true).await?, Span::From(Bytes::new()));
     call.may_read(&view, &all)?;
     let revision = keys::check_kept(&view, revision)?;
-    let (mut crc, mut time_slice) = (crc32fast::Hasher::new(), TimeSlice::begin());
-    crc.update(call.shared.profile.hash_prefix);
+    let (mut crc, mut time_slice) = (crc32fast::Hasher::new(), TimeSlice::begin_walk());
+    let mut buffer = call.shared.profile.hash_prefix.to_vec();
     for visit in view
         .store
         .visit_items(&all, revision)
         .map_err(refusals::of_lost_revision)?
     {
         if let Some(item) = visit {
-            let lengths = [item.key.len(), item.value.len()].map(|length| length as u64);
+            let lengths = [item.key.len(), item.value_len()].map(|length| length as u64);
             let numbers = [
                 item.create_revision,
                 item.mod_revision,
@@ -225,13 +227,20 @@ async fn hash_at(call: &Call, revision: i64) -> Result<HashKvResponse, Status> {
                 item.lease,
             ];
             for number in lengths.into_iter().chain(numbers) {
-                crc.update(&number.to_le_bytes());
+                buffer.extend_from_slice(&number.to_le_bytes());
             }
-            crc.update(item.key);
-            crc.update(item.value);
+            buffer.extend_from_slice(item.key);
+            if buffer.len() + item.value_len() <= HASHED_BYTES {
+                buffer.extend_from_slice(&item.value());
+            } else {
+                crc.update(&buffer);
+                crc.update(&item.value());
+                buffer.clear();
+            }
         }
         time_slice.step().await;
     }
+    crc.update(&buffer);
     let compacted = view.store.etcd().and_then(EtcdTable::compacted);
     Ok(HashKvResponse {
         header: call.header(view.store.revision()),

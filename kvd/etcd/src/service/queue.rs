@@ -10,7 +10,7 @@ use kvd_api::command::{CmpOp, CommandResult};
 use kvd_api::nested::{Action, Comparison, Field, NestedTxn};
 use kvd_api::span::Span;
 use kvd_etcd_proto::{Error, KeyValue, LeaseGrantRequest};
-use kvd_store::history::Item;
+use kvd_store::history::{Item, Kept};
 use kvd_store::view::View;
 use tokio::task::JoinHandle;
 use tonic::{Code, Status};
@@ -91,6 +91,7 @@ async fn wait(call: &Call, queue: &Span, waiter: &mut Waiter) -> Result<Won, Sta
         authorize(&view)?;
         let revision = view.store.revision();
         let key = find(&view, &own, revision, |_| Some(0)).await?;
+        let key = key.map(|key| key_value(key.item()));
         // A key that was created later belongs to another call.
         let key = key.filter(|key| key.create_revision.cast_unsigned() <= joined);
         let key = key.ok_or(Error::SessionExpired)?;
@@ -99,6 +100,7 @@ async fn wait(call: &Call, queue: &Span, waiter: &mut Waiter) -> Result<Won, Sta
         let Some(ahead) = find(&view, queue, revision, distance).await? else {
             return Ok(Won { key, revision });
         };
+        let ahead = key_value(ahead.item());
         drop(view);
         if created < joined {
             let is_ahead = Field::CreateRevision(ahead.create_revision);
@@ -118,7 +120,7 @@ pub(super) async fn holder(
     view: &View,
     queue: &Span,
     revision: u64,
-) -> Result<Option<KeyValue>, Status> {
+) -> Result<Option<Kept>, Status> {
     find(view, queue, revision, |item| Some(item.create_revision)).await
 }
 
@@ -128,7 +130,7 @@ async fn find(
     span: &Span,
     revision: u64,
     rank: impl Fn(&Item<'_>) -> Option<u64>,
-) -> Result<Option<KeyValue>, Status> {
+) -> Result<Option<Kept>, Status> {
     let (mut time_slice, mut best) = (TimeSlice::begin(), None);
     for item in view
         .store
@@ -139,7 +141,7 @@ async fn find(
         best = best.into_iter().chain(ranked).min_by_key(|(rank, _)| *rank);
         time_slice.step().await;
     }
-    Ok(best.map(|(_, item)| key_value(item)))
+    Ok(best.map(|(_, item)| item.keep()))
 }
 
 /// Runs an action if all comparisons hold.

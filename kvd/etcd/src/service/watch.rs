@@ -2,7 +2,8 @@
 //!
 //! A stream works in rounds. A round has a revision, and ends when every watcher has had all its
 //! events up to that revision and none after it. Progress is reported only between rounds, so it is
-//! neither above an event that is still to come nor below one that was sent.
+//! neither above an event that is still to come nor below one that was sent. A watcher that waits for a
+//! proof takes no part in rounds, and holds back the progress of its stream.
 
 mod recent;
 mod watcher;
@@ -152,8 +153,8 @@ impl Stream<'_> {
         let (revision, woken) = self.subscription.take_woken()?;
         for woken in woken {
             if let Some(watcher) = self.watchers.get_mut(&woken.id) {
-                watcher.next = watcher.next.max(woken.from);
                 self.round.push_back(woken.id);
+                watcher.wake(woken);
             }
         }
         self.round.extend(self.later.drain(..));
@@ -178,6 +179,7 @@ impl Stream<'_> {
                 self.remove(id);
                 return self.send(response).await;
             }
+            Served::Unproven => self.subscription.prove(id, watcher.next),
             Served::Partly => self.round.push_back(id),
             Served::Wholly if self.subscription.park(id, watcher.next, rights) => {}
             Served::Wholly => self.later.push(id),

@@ -6,25 +6,18 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use kvd_account::{Charge, Holder, Kind, TimeSlice};
 use kvd_etcd_proto::json::Json;
-use kvd_etcd_proto::{Event, KeyValue, LeaseId, Permission};
+use kvd_etcd_proto::{LeaseId, Permission};
+use kvd_store::history::Kept;
 use prost::Message;
 use tonic::Status;
 
-use super::Sink;
-use super::{Encoding, Field};
+use super::{Encoding, Field, Shown, Sink};
 
 /// The bytes of lists that one answer may hold encoded. Also the size of a slice.
 pub(super) const SLICE_BYTES: usize = 48 << 10;
 
 /// The same while there is no room for answers.
 pub(crate) const SHORT_BYTES: usize = 8 << 10;
-
-/// The items of an [`Event`].
-const KV: Field = Field::single(2, "kv");
-const PREV_KV: Field = Field::single(3, "prev_kv");
-
-/// The value of a [`KeyValue`].
-const VALUE: Field = Field::single(5, "value");
 
 /// The elements of a field.
 pub(crate) trait List: Send + Sync + 'static {
@@ -34,11 +27,13 @@ pub(crate) trait List: Send + Sync + 'static {
 }
 
 /// An element of a list.
-pub(crate) trait Element: Json + Sync {
+pub(crate) trait Element: Sync {
     /// The size in protobuf.
     fn size(&self) -> usize;
 
     fn write_protobuf(&self, out: &mut Vec<u8>);
+
+    fn write_json(&self, out: &mut Vec<u8>);
 
     /// If the element has a value that fills a slice: its protobuf as pairs of encoded bytes and a
     /// value. Otherwise nothing.
@@ -56,6 +51,10 @@ macro_rules! encoded_by_prost {
         fn write_protobuf(&self, out: &mut Vec<u8>) {
             self.encode(out).expect("a vector grows");
         }
+
+        fn write_json(&self, out: &mut Vec<u8>) {
+            self.write(out);
+        }
     };
 }
 
@@ -67,50 +66,6 @@ impl Element for Permission {
     encoded_by_prost!();
 }
 
-impl Element for KeyValue {
-    encoded_by_prost!();
-
-    fn split_protobuf(&self) -> Vec<(Vec<u8>, Bytes)> {
-        Vec::from_iter((self.value.len() >= SLICE_BYTES).then(|| split(self, Vec::new())))
-    }
-}
-
-impl Element for Event {
-    encoded_by_prost!();
-
-    fn split_protobuf(&self) -> Vec<(Vec<u8>, Bytes)> {
-        let fields = [(KV, &self.kv), (PREV_KV, &self.prev_kv)].into_iter();
-        let items = fields.filter_map(|(field, item)| Some((field, item.as_ref()?)));
-        if items
-            .clone()
-            .all(|(_, item)| item.value.len() < SLICE_BYTES)
-        {
-            return Vec::new();
-        }
-        let mut head = Event {
-            kind: self.kind,
-            ..Event::default()
-        }
-        .encode_to_vec();
-        let pair = |(field, item): (Field, &KeyValue)| {
-            field.announce(item.encoded_len(), &mut head);
-            split(item, std::mem::take(&mut head))
-        };
-        items.map(pair).collect()
-    }
-}
-
-/// Appends an item to `head` without its value, which comes last.
-fn split(item: &KeyValue, mut head: Vec<u8>) -> (Vec<u8>, Bytes) {
-    let mut rest = item.clone();
-    let value = std::mem::take(&mut rest.value);
-    rest.write_protobuf(&mut head);
-    if !value.is_empty() {
-        VALUE.announce(value.len(), &mut head);
-    }
-    (head, value)
-}
-
 impl Element for Bytes {
     fn size(&self) -> usize {
         self.len()
@@ -118,6 +73,10 @@ impl Element for Bytes {
 
     fn write_protobuf(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(self);
+    }
+
+    fn write_json(&self, out: &mut Vec<u8>) {
+        self.write(out);
     }
 }
 
@@ -129,12 +88,20 @@ impl Element for String {
     fn write_protobuf(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(self.as_bytes());
     }
+
+    fn write_json(&self, out: &mut Vec<u8>) {
+        self.write(out);
+    }
 }
 
 /// The list of a field that has one key.
-impl List for KeyValue {
+impl List for Kept {
     fn write<'a>(&'a self, out: &'a mut Out<'_>) -> BoxFuture<'a, Result<bool, Status>> {
-        Box::pin(async move { out.push(self).await.map(|()| false) })
+        Box::pin(async move {
+            out.push(&Shown::new(self.item(), true))
+                .await
+                .map(|()| false)
+        })
     }
 }
 
@@ -274,8 +241,7 @@ impl<'a> Out<'a> {
 
     pub(crate) async fn push(&mut self, element: &impl Element) -> Result<(), Status> {
         let size = element.size();
-        let announced = [self.field.key(), size].map(prost::length_delimiter_len);
-        let bytes = announced.iter().sum::<usize>() + size;
+        let bytes = self.field.size(size);
         self.bytes += bytes;
         self.count += 1;
         match &mut self.target {
@@ -317,7 +283,7 @@ impl<'a> Out<'a> {
         Ok(())
     }
 
-    /// Charges the client with the elements that wait for it. Returns false if nothing is being sent.
+    /// Charges the call with the sorted keys that wait for its client. Returns false if nothing is being sent.
     pub(crate) fn charge_batch(&mut self, bytes: usize) -> bool {
         let Target::Send(sink) = &mut self.target else {
             return false;
@@ -335,7 +301,7 @@ impl<'a> Out<'a> {
             }
             Encoding::Json => {
                 self.buffer.extend((self.count > 1).then_some(b','));
-                element.write(self.buffer);
+                element.write_json(self.buffer);
             }
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
 
-use kvd_api::history::{Authorship, Changes, KeyChange};
+use kvd_api::history::{Authorship, KeyChange};
 use kvd_client::text::json::change_json;
 use serde_json::{Value, json};
 
@@ -15,22 +15,11 @@ const UNIX_MS_MAX: u64 = 253_402_300_799_999;
 pub(super) struct Authors(Option<BTreeMap<u64, Authorship>>);
 
 impl Authors {
-    /// The authors in an answer of the node, which has one for each change.
-    pub(super) fn of(changes: &Changes, authors: Vec<Option<Authorship>>) -> Authors {
-        let pairs = changes.changes.iter().zip(authors);
+    /// `authors` has one for each change.
+    pub(super) fn of(changes: &[KeyChange], authors: Vec<Option<Authorship>>) -> Authors {
+        let pairs = changes.iter().zip(authors);
         let known = pairs.filter_map(|(change, author)| Some((change.revision, author?)));
         Authors(Some(known.collect()))
-    }
-
-    pub(super) fn insert(&mut self, revision: u64, author: Authorship) {
-        self.0.get_or_insert_default().insert(revision, author);
-    }
-
-    /// Adds those of another answer.
-    pub(super) fn extend(&mut self, more: Authors) {
-        if let Some(more) = more.0 {
-            self.0.get_or_insert_default().extend(more);
-        }
     }
 
     /// A change in JSON, with `author` if that was asked for.

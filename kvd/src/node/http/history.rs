@@ -1,21 +1,24 @@
 //! `GET /history/{key}`: the kept changes of a key in pages, the newest first.
 
-mod search;
+use std::time::Duration;
 
 use axum::Json;
 use axum::http::Uri;
 use axum::response::{IntoResponse as _, Response as HttpResponse};
 use bytes::Bytes;
+use kvd_account::{Charge, TimeSlice};
 use kvd_api::command::{ANSWER_ITEMS_CEILING, KeyRange};
 use kvd_api::history::{Position, WatchQuery};
-use kvd_api::protocol::{Consistency, Refusal, Request, Response};
+use kvd_api::protocol::{Refusal, Response};
+use kvd_read::pages::{self, HISTORY_PAGE_BYTES, HistoryPage};
+use kvd_store::Store;
+use kvd_store::view::Freshness;
 use serde_json::{Value, json};
 
-use self::search::Search;
 use super::authors::Authors;
 use super::conditions::{Parsed, flag, number, unknown};
 use super::target::{Target, encode, limit};
-use super::{Endpoint, TIMEOUT_MS, bad_request, refused};
+use super::{Endpoint, JSON_GROWTH, SHORT_BYTES, TIMEOUT_MS, bad_request, refused};
 
 /// Changes in a page without `?limit`.
 const LIMIT_DEFAULT: u32 = 100;
@@ -27,6 +30,13 @@ struct Wanted {
     /// The newest revision of interest.
     revision: Option<u64>,
     shows_authors: bool,
+}
+
+struct Page {
+    found: HistoryPage,
+    authors: Authors,
+    /// The oldest revision whose changes are kept.
+    oldest: u64,
 }
 
 impl Wanted {
@@ -56,84 +66,90 @@ impl Wanted {
         Ok(wanted)
     }
 
-    fn json(&self, search: &Search, authors: &Authors) -> Value {
+    fn json(&self, page: &Page) -> Value {
         let (key, limit) = (encode(&self.key), self.limit);
         let flag = if self.shows_authors { "&authors" } else { "" };
         let link = |revision| format!("/history/?key={key}&rev={revision}&limit={limit}{flag}");
-        let changes = search
-            .found()
-            .iter()
-            .map(|it| authors.change_json(it, false));
+        let changes = page.found.changes.iter();
+        let changes = changes.map(|change| page.authors.change_json(change, false));
         json!({
             "v": 1,
             "changes": changes.collect::<Vec<_>>(),
-            "oldest_revision": search.oldest(),
-            "next": search.rest().map(link),
+            "oldest_revision": page.oldest,
+            "next": page.found.rest.map(link),
         })
+    }
+
+    fn read(&self, store: &Store, newest: u64, charge: &mut Charge) -> Page {
+        let mut found = pages::history(store, &self.key, newest, self.limit as usize, charge);
+        let oldest = store.oldest_change();
+        if !self.shows_authors {
+            return Page {
+                found,
+                oldest,
+                authors: Authors::default(),
+            };
+        }
+        let mut authors: Vec<_> = found
+            .changes
+            .iter()
+            .map(|change| store.authorship(change.revision))
+            .collect();
+        // The history may have dropped the change that has made the present value.
+        if self.revision.is_none()
+            && found.changes.is_empty()
+            && let Some((item, author)) = store.authored(&KeyRange::Key(self.key.clone()))
+            && item.mod_revision < oldest
+        {
+            charge.grow(item.value.len());
+            found.changes.push(item.into());
+            authors.push(Some(author));
+        }
+        Page {
+            authors: Authors::of(&found.changes, authors),
+            found,
+            oldest,
+        }
     }
 }
 
 pub(super) async fn history(endpoint: Endpoint, uri: Uri) -> HttpResponse {
-    let wanted = match Wanted::parse(&uri) {
-        Ok(wanted) => wanted,
-        Err(why) => return bad_request(&why),
-    };
-    match find(&endpoint, &wanted).await {
-        Ok((search, authors)) => Json(wanted.json(&search, &authors)).into_response(),
-        Err(response) => refused(response),
+    match Wanted::parse(&uri) {
+        Ok(wanted) => answer(&endpoint, &wanted).await.unwrap_or_else(refused),
+        Err(why) => bad_request(&why),
     }
 }
 
-async fn find(endpoint: &Endpoint, wanted: &Wanted) -> Result<(Search, Authors), Response> {
+async fn answer(endpoint: &Endpoint, wanted: &Wanted) -> Result<HttpResponse, Response> {
     let newest = endpoint.newest_revision().await?;
     let asked = wanted.revision.unwrap_or(newest);
     if asked > newest {
         let why = format!("revision {asked} does not exist yet; the newest one is {newest}");
         return Err(Response::Refused(Refusal::BadRequest { why }));
     }
-    let mut search = Search::new(asked, wanted.limit as usize);
-    let mut authors = Authors::default();
-    while let Some(from) = search.question() {
-        let query = WatchQuery::new(KeyRange::Key(wanted.key.clone()), Position::at(from));
-        match endpoint.changes(&query, wanted.shows_authors, 1).await {
-            Ok((answer, more)) => {
-                search.take(from, answer);
-                authors.extend(more);
-            }
-            Err(Response::Refused(Refusal::NoSuchRevision { oldest, .. })) => {
-                search.note_oldest(oldest);
-            }
-            Err(response) => return Err(response),
-        }
+    // No history begins at 0. So the node refuses this, after it has checked the right to the key. The
+    // page has no change from after that check.
+    let query = WatchQuery::new(KeyRange::Key(wanted.key.clone()), Position::at(0));
+    match endpoint.changes(&query, wanted.shows_authors, 1).await {
+        Ok(_) | Err(Response::Refused(Refusal::NoSuchRevision { .. })) => {}
+        Err(response) => return Err(response),
     }
-    if wanted.shows_authors && wanted.revision.is_none() && search.found().is_empty() {
-        add_present(endpoint, &wanted.key, &mut search, &mut authors).await?;
+    let patience = Duration::from_millis(TIMEOUT_MS.into());
+    let charge = endpoint
+        .holder
+        .reserve_within(HISTORY_PAGE_BYTES, patience)
+        .await;
+    let mut charge = charge.map_err(Response::Refused)?;
+    let view = endpoint
+        .site
+        .asker
+        .connector
+        .view(Freshness::Local, TIMEOUT_MS)
+        .await;
+    let page = wanted.read(&view.map_err(Response::Refused)?.store, asked, &mut charge);
+    if charge.bytes() > SHORT_BYTES {
+        let _waiting = endpoint.holder.build(charge.bytes() * JSON_GROWTH);
+        TimeSlice::wait().await;
     }
-    Ok((search, authors))
-}
-
-/// Adds the change that has made the present value, if the history has dropped it.
-async fn add_present(
-    endpoint: &Endpoint,
-    key: &Bytes,
-    search: &mut Search,
-    authors: &mut Authors,
-) -> Result<(), Response> {
-    let request = Request::Authored {
-        consistency: Consistency::Local,
-        key: KeyRange::Key(key.clone()),
-        timeout_ms: TIMEOUT_MS,
-    };
-    let found = match endpoint.ask(request).await {
-        Response::Authored(found) => found,
-        response => return Err(response),
-    };
-    if let Some((item, author)) = found
-        .map(|it| *it)
-        .filter(|(item, _)| item.mod_revision < search.oldest())
-    {
-        authors.insert(item.mod_revision, author);
-        search.end_with(item.into());
-    }
-    Ok(())
+    Ok(Json(wanted.json(&page)).into_response())
 }

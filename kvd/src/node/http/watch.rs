@@ -165,7 +165,7 @@ impl Endpoint {
         match self.ask_with_history(request).await {
             Response::Changes(changes) => Ok((changes, Authors::default())),
             Response::AuthoredChanges { changes, authors } => {
-                let authors = Authors::of(&changes, authors);
+                let authors = Authors::of(&changes.changes, authors);
                 Ok((changes, authors))
             }
             response => Err(response),

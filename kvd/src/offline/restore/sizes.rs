@@ -20,7 +20,7 @@ impl Longest {
             .expect("the present revision is kept");
         for item in items.flatten() {
             longest.key_bytes = longest.key_bytes.max(item.key.len() as u64);
-            longest.value_bytes = longest.value_bytes.max(item.value.len() as u64);
+            longest.value_bytes = longest.value_bytes.max(item.value_len() as u64);
         }
         longest
     }

@@ -11,12 +11,19 @@ use kvd_api::etcd::{HISTORY_LIMITS, RAISED_AGE_MS};
 use kvd_api::span::Span;
 
 use super::deletions::outlasts;
-use super::search::changes_for;
-use super::{Dated, Event, History, NotKept, Visits};
+use super::{Dated, History, Item, NotKept, Visits};
 use crate::record::Record;
 use crate::store::Store;
 
-type ProofStep<'a> = Result<Option<Event<'a>>, NotKept>;
+/// What a dropped revision has left of a change.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy)]
+pub enum Trace<'a> {
+    /// The last put of a key among the dropped revisions.
+    Put(Item<'a>),
+    /// A key may have been deleted at this revision.
+    Deletion(u64),
+}
 
 /// The newest revision that a cut has dropped, unless a client's compaction has passed it.
 #[doc(hidden)]
@@ -49,44 +56,39 @@ impl History {
 
 #[doc(hidden)]
 impl Store {
-    /// Visits the steps of the proof that the span has no change from a revision on and before
-    /// [`Store::oldest_change`], other than the returned ones. Those are puts of the revision `from`
-    /// itself, without their previous values. The proof fails with the first error.
-    pub fn visit_cut<'a>(&'a self, span: &'a Span, from: u64) -> Visits<'a, ProofStep<'a>> {
-        let not_kept = NotKept {
-            oldest: self.oldest_change(),
-            newest: self.revision,
-        };
-        let check = move |holds| if holds { Ok(None) } else { Err(not_kept) };
-        let provable =
-            |history: &&History| (history.deletions.floor..history.first).contains(&from);
-        let Some(history) = self.history.as_ref().filter(provable) else {
-            return Box::new(once(Err(not_kept)));
-        };
-        let Ok(items) = self.visit_items(span, history.first - 1) else {
-            return Box::new(once(Err(not_kept)));
-        };
-        let puts = items.map(move |item| match item {
-            Some(item) if item.mod_revision == from => Ok(Some(Event {
-                key: item.key,
-                now: Some(item),
-                previous: None,
-            })),
-            _ => check(item.is_none_or(|item| item.mod_revision < from)),
-        });
-        let changes = changes_for(self, history, span.start(), |key| span.contains(key), from);
-        let unfreed = changes.take_while(|(revision, _)| *revision < history.first);
-        let unfreed = unfreed.flat_map(move |(revision, change)| {
-            let was_kept = move |key| outlasts(key, revision, &history.past, &self.data);
-            let keys = change.keys.as_slice().iter();
-            keys.map(move |key| check(!span.contains(key.as_slice()) || was_kept(key)))
+    /// The oldest revision from which on [`Store::visit_cut`] misses no change.
+    pub fn oldest_provable(&self) -> u64 {
+        let history = self.history.as_ref();
+        history.map_or(self.revision + 1, |history| history.deletions.floor)
+    }
+
+    /// Visits the traces of the revisions before [`Store::oldest_change`] in a span. A key of the span
+    /// was not changed in those revisions after its newest trace.
+    ///
+    /// # Errors
+    /// The store has no history.
+    pub fn visit_cut<'a>(
+        &'a self,
+        span: &'a Span,
+    ) -> Result<Visits<'a, Option<Trace<'a>>>, NotKept> {
+        let history = self.history.as_ref().ok_or(self.changes_not_kept())?;
+        let items = self.visit_items(span, history.first - 1)?;
+        let puts = items.map(|item| item.map(Trace::Put));
+        let unfreed = history.past_in(span).map(|(key, ended)| {
+            let is_deletion =
+                *ended < history.first && !outlasts(key, *ended, &history.past, &self.data);
+            is_deletion.then_some(Trace::Deletion(*ended))
         });
         // The summary may have merged a key that has stayed with neighbours that come and go.
-        let is_old = |record: &Record| record.numbers().mod_revision <= from;
+        let is_old = |record: &Record| record.mod_revision() < history.first;
         let has_stayed =
             matches!(span, Span::Key(key) if self.data.get(&key[..]).is_some_and(is_old));
-        let summary = check(has_stayed || !history.deletions.may_touch(span, from));
-        Box::new(once(summary).chain(unfreed).chain(puts))
+        let summary = history.deletions.newest_in(span).filter(|_| !has_stayed);
+        Ok(Box::new(
+            once(summary.map(Trace::Deletion))
+                .chain(unfreed)
+                .chain(puts),
+        ))
     }
 
     /// The cut with which the history begins. A state that was read from a snapshot knows of none.

@@ -71,12 +71,12 @@ impl Deletions {
         self.floor = self.floor.max(revision);
     }
 
-    /// Whether a key of the span may have been deleted from this revision on.
-    pub(super) fn may_touch(&self, span: &Span, from: u64) -> bool {
+    /// The newest revision at which a key of the span may have been deleted.
+    pub(super) fn newest_in(&self, span: &Span) -> Option<u64> {
         let later = self.runs.iter_from(Bound::Included(span.start()));
         let runs = later.map(|(_, run)| run);
-        let mut overlapping = runs.take_while(|run| span.contains(span.start().max(&run.first)));
-        overlapping.any(|run| run.revision >= from)
+        let overlapping = runs.take_while(|run| span.contains(span.start().max(&run.first)));
+        overlapping.map(|run| run.revision).max()
     }
 
     /// Takes a key that a dropped revision has changed. `past` must still have all later records.

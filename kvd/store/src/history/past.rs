@@ -1,93 +1,134 @@
 //! Reads the data as it was at a past revision.
+//!
+//! Of the records of a key that have ended after that revision, the oldest one in
+//! [`History::past`] belongs to the life that the key had then, unless it was created later. If there
+//! is none, the live record does. From there the chain of overwrites leads back.
 
-use std::borrow::Borrow;
-use std::ops::Bound;
+use std::cmp::Ordering;
+use std::iter::Peekable;
+use std::ops::{Bound, RangeBounds};
 
-use bytes::Bytes;
-use kvd_api::command::{KeyValue, RangeQuery};
+use kvd_api::span::Span;
 
-use super::{History, NotKept};
-use crate::data::Records;
+use super::{History, Item, NotKept, Touched};
+use crate::data::{Records, fetch};
 use crate::key::Key;
+use crate::map::Iter;
 use crate::record::Record;
 use crate::store::Store;
-use crate::transaction::{Room, answer_bytes, answer_item, is_before, latest};
 
-/// The most keys that one page visits. It bounds the time of a page that finds few: looking up a
-/// past record takes about 3 microseconds.
-const VISITS_MAX: usize = 2048;
+/// After this many past records of one key, a search is faster than further steps.
+const NEIGHBOURS_MAX: usize = 16;
 
-/// Some keys as they were at a past revision.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct PastPage {
-    /// The keys, in order.
-    pub items: Vec<KeyValue>,
-    /// Where the next page begins: after this key. `None` on the last page.
-    pub after: Option<Bytes>,
+/// A walk through keys, in order. A step has a key that exists or has a past record, and what it held
+/// at the revision of the walk.
+pub struct Keys<'a> {
+    live: Peekable<Records<'a>>,
+    /// `None` for the present revision.
+    past: Option<Past<'a>>,
+    end: Bound<&'a [u8]>,
+}
+
+/// The side of a merge that has the past records.
+struct Past<'a> {
+    history: &'a History,
+    revision: u64,
+    next: Option<&'a (Key, u64)>,
+    rest: Iter<'a, (Key, u64), ()>,
 }
 
 impl Store {
-    /// Reads keys as they were at a revision. [`RangeQuery::count_only`] is ignored.
+    /// Walks through the keys between two bounds as they were at a revision.
+    ///
+    /// The revision before [`Store::oldest_change`] can be read too. It is the state that the
+    /// oldest change has found.
     ///
     /// # Errors
     /// The revision is not kept.
-    pub fn query_at(&self, revision: u64, query: &RangeQuery) -> Result<PastPage, NotKept> {
-        let history = self.history_with(revision)?;
-        let mut room = Room::new(&self.limits);
-        let limit = match query.limit {
-            0 => usize::MAX,
-            limit => limit as usize,
-        };
-        let (start, end) = query.range.bounds();
-        let start = latest(start, query.after.as_ref());
-        let mut page = PastPage::default();
-        let mut last = None;
-        for (visits, key) in Keys::new(self, history, start).enumerate() {
-            if !is_before(key.borrow(), &end) {
-                return Ok(page);
-            }
-            let is_full = page.items.len() == limit || visits == VISITS_MAX;
-            let record = record_at(self, history, key, revision);
-            if is_full || record.is_some_and(|record| !room.take(answer_bytes(record, query))) {
-                page.after = last.map(Key::to_bytes);
-                return Ok(page);
-            }
-            page.items.extend(record.map(|it| answer_item(it, query)));
-            last = Some(key);
+    pub fn visit_keys<'a>(
+        &'a self,
+        start: Bound<&[u8]>,
+        end: Bound<&'a [u8]>,
+        revision: u64,
+    ) -> Result<Keys<'a>, NotKept> {
+        let history = self.history_after(revision)?;
+        Ok(Keys {
+            live: self.data.iter_from(start).peekable(),
+            past: history.map(|history| Past::new(history, start, revision)),
+            end,
+        })
+    }
+
+    /// Where a walk can begin that has about this many steps up to `end`, or to the last key. `None`
+    /// if there are fewer keys before that.
+    pub fn key_before(&self, end: Option<&[u8]>, steps: usize, revision: u64) -> Option<&[u8]> {
+        let live = end.map_or(self.data.len(), |end| {
+            self.data.count_before(Bound::Included(end))
+        });
+        let live = live
+            .checked_sub(steps)
+            .and_then(|at| self.data.iter_at(at).next());
+        let history = self.history.as_ref().filter(|_| revision < self.revision);
+        let past = history.and_then(|history| {
+            let at = history.count_past_before(end).checked_sub(steps)?;
+            history.past.iter_at(at).next()
+        });
+        let first = live.map(|(key, _)| key).max(past.map(|((key, _), ())| key));
+        first.map(Key::as_slice)
+    }
+
+    /// The history, if it has all changes after the revision; `None` if there are no such changes.
+    pub(super) fn history_after(&self, revision: u64) -> Result<Option<&History>, NotKept> {
+        if revision == self.revision {
+            return Ok(None);
         }
-        Ok(page)
-    }
-
-    /// The lease that each of these keys had at a revision; 0 for none. The keys must have been read
-    /// from this store at that revision.
-    pub fn leases_at(&self, revision: u64, items: &[KeyValue]) -> Vec<u64> {
-        let lease_of = |item: &KeyValue| {
-            let record = match &self.history {
-                Some(history) if revision < self.revision => {
-                    record_at(self, history, &Key::bare(&item.key), revision)
-                }
-                _ => self.data.get(&item.key[..]),
-            };
-            record.map_or(0, |record| record.numbers().lease)
-        };
-        items.iter().map(lease_of).collect()
-    }
-
-    /// The history, if the revision is kept.
-    pub(super) fn history_with(&self, revision: u64) -> Result<&History, NotKept> {
-        let refusal = NotKept {
+        let has_all = |history: &&History| (history.first - 1..self.revision).contains(&revision);
+        let history = self.history.as_ref().filter(has_all);
+        history.map(Some).ok_or(NotKept {
             oldest: self.oldest_revision(),
             newest: self.revision,
-        };
-        let history = self.history.as_ref().ok_or(refusal)?;
-        let is_kept = (refusal.oldest..=refusal.newest).contains(&revision);
-        is_kept.then_some(history).ok_or(refusal)
+        })
     }
 
     /// The oldest revision that can be read. The present one always can.
     pub fn oldest_revision(&self) -> u64 {
         let first = self.history.as_ref().map(|history| history.first);
         first.map_or(self.revision, |first| first.min(self.revision))
+    }
+}
+
+impl History {
+    /// The entries of [`History::past`] for the keys of a span.
+    pub(super) fn past_in<'a>(&'a self, span: &'a Span) -> impl Iterator<Item = &'a (Key, u64)> {
+        let first = (Key::bare(span.start()), 0);
+        let later = self
+            .past
+            .iter_from(Bound::Included(&first))
+            .map(|(entry, ())| entry);
+        later.take_while(|(key, _)| span.contains(key.as_slice()))
+    }
+
+    /// The number of entries of [`History::past`] before a key, or of all.
+    pub(super) fn count_past_before(&self, key: Option<&[u8]>) -> usize {
+        let before = |key| {
+            self.past
+                .count_before(Bound::Included(&(Key::bare(key), 0)))
+        };
+        key.map_or(self.past.len(), before)
+    }
+
+    /// Follows a chain of overwrites back to the record of a revision.
+    fn undo<'a>(&'a self, mut record: &'a Record, revision: u64) -> Option<&'a Record> {
+        loop {
+            let written = record.mod_revision();
+            if written <= revision {
+                return Some(record);
+            }
+            let Touched::Overwritten(old) = &self.changes.get(&written)?.keys else {
+                return None;
+            };
+            record = old.record();
+        }
     }
 }
 
@@ -98,60 +139,91 @@ pub(super) fn record_at<'a>(
     key: &Key,
     revision: u64,
 ) -> Option<&'a Record> {
-    let live = store.data.get(key.borrow() as &[u8]);
-    if live.is_some_and(|record| record.numbers().mod_revision <= revision) {
+    let live = store.data.get(key.as_slice());
+    if live.is_some_and(|record| record.mod_revision() <= revision) {
         return live;
     }
-    let next = history.next_changes(key, revision, live);
-    history.before(key, *next.first()?)
+    let past = history.next_past(key, revision);
+    history.undo(past.map(|(old, _)| old.record()).or(live)?, revision)
 }
 
-/// All keys that exist or have a past record, in order, each one once.
-pub(super) struct Keys<'a> {
-    history: &'a History,
-    live: std::iter::Peekable<Records<'a>>,
-    past: Option<&'a Key>,
+impl<'a> Past<'a> {
+    fn new(history: &'a History, start: Bound<&[u8]>, revision: u64) -> Past<'a> {
+        let start = match start {
+            Bound::Unbounded => Bound::Unbounded,
+            Bound::Included(key) => Bound::Included((Key::bare(key), 0)),
+            Bound::Excluded(key) => Bound::Excluded((Key::bare(key), u64::MAX)),
+        };
+        let mut rest = history.past.iter_from(start.as_ref());
+        Past {
+            history,
+            revision,
+            next: rest.next().map(|(entry, ())| entry),
+            rest,
+        }
+    }
+
+    /// Passes the records of the next key, and returns the first one that has ended after the revision.
+    fn pass_key(&mut self) -> Option<&'a Key> {
+        let (key, _) = self.next?;
+        let mut found = None;
+        for _ in 0..NEIGHBOURS_MAX {
+            found = found.or(self.next.filter(|(_, ended)| *ended > self.revision));
+            self.next = self.rest.next().map(|(entry, ())| entry);
+            if let Some(leaf) = self.rest.entered_leaf() {
+                fetch(leaf.keys.iter().map(|(key, _)| key));
+            }
+            if self.next.is_none_or(|(next, _)| next != key) {
+                return found.map(|(old, _)| old);
+            }
+        }
+        *self = Past::new(self.history, Bound::Excluded(key.as_slice()), self.revision);
+        let found = found.or_else(|| self.history.next_past(key, self.revision));
+        found.map(|(old, _)| old)
+    }
 }
 
 impl<'a> Keys<'a> {
-    pub(super) fn new(store: &'a Store, history: &'a History, start: Bound<Bytes>) -> Keys<'a> {
-        let live = store.data.iter_from(start.as_ref().map(|key| &key[..]));
-        let past = match start {
-            Bound::Unbounded => history.past.first().map(|((key, _), _)| key),
-            Bound::Included(key) => first_past(history, Bound::Included((Key::bare(&key), 0))),
-            Bound::Excluded(key) => {
-                first_past(history, Bound::Excluded((Key::bare(&key), u64::MAX)))
-            }
+    /// The next key, and some record of the life that it had at the revision.
+    #[inline]
+    pub(super) fn next_life(&mut self) -> Option<(&'a [u8], Option<&'a Record>)> {
+        let live = self.live.peek().map(|(key, _)| *key);
+        let old = self.past.as_ref().and_then(|past| Some(&past.next?.0));
+        let (key, order) = match (live, old) {
+            (Some(live), Some(old)) => match live.cmp(old) {
+                Ordering::Greater => (old, Ordering::Greater),
+                order @ (Ordering::Less | Ordering::Equal) => (live, order),
+            },
+            (Some(live), None) => (live, Ordering::Less),
+            (None, old) => (old?, Ordering::Greater),
         };
-        Keys {
-            history,
-            live: live.peekable(),
-            past,
+        let key = key.as_slice();
+        if !RangeBounds::<[u8]>::contains(&(Bound::Unbounded, self.end), key) {
+            return None;
         }
+        let live = order.is_le().then(|| self.live.next()).flatten();
+        let live = live.map(|(_, record)| record);
+        let Some(past) = &mut self.past else {
+            return Some((key, live));
+        };
+        let old = order.is_ge().then(|| past.pass_key()).flatten();
+        let record = old.map(Key::record).or(live);
+        Some((
+            key,
+            record.filter(|record| record.create_revision() <= past.revision),
+        ))
     }
 }
 
-fn first_past(history: &History, start: Bound<(Key, u64)>) -> Option<&Key> {
-    let mut found = history.past.iter_from(start.as_ref());
-    found.next().map(|((key, _), _)| key)
-}
-
 impl<'a> Iterator for Keys<'a> {
-    type Item = &'a Key;
+    type Item = (&'a [u8], Option<Item<'a>>);
 
-    fn next(&mut self) -> Option<&'a Key> {
-        let live = self.live.peek().map(|(key, _)| *key);
-        let next = match (live, self.past) {
-            (Some(live), Some(past)) => live.min(past),
-            (live, past) => live.or(past)?,
-        };
-        if live == Some(next) {
-            self.live.next();
+    #[inline]
+    fn next(&mut self) -> Option<Self::Item> {
+        let (key, mut record) = self.next_life()?;
+        if let Some(past) = &self.past {
+            record = record.and_then(|record| past.history.undo(record, past.revision));
         }
-        if self.past == Some(next) {
-            let after = Bound::Excluded((next.clone(), u64::MAX));
-            self.past = first_past(self.history, after);
-        }
-        Some(next)
+        Some((key, record.map(Item::new)))
     }
 }

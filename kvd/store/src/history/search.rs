@@ -7,9 +7,13 @@
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
+use kvd_api::span::Span;
+
+use super::touched::SCANNED_MAX;
 use super::{Change, History, Touched};
 use crate::key::Key;
 use crate::store::Store;
+use crate::transaction::elements_of;
 
 /// The numbers of walked keys after which a search is tried. A search cannot pause, and the last one
 /// takes about a millisecond.
@@ -18,13 +22,11 @@ const SEARCH_STEPS: [usize; 4] = [256, 1_024, 4_096, 16_384];
 /// The cost of looking up a revision, in steps to a neighbouring record.
 const LOOKUP_STEPS: usize = 4;
 
-/// The changes from a revision on, in order: all that touch the range which begins with the key
-/// `start`, and some others.
+/// The changes from a revision on, in order: all that touch the span, and some others.
 pub(super) fn changes_for<'a>(
     store: &'a Store,
     history: &'a History,
-    start: &'a [u8],
-    is_before_end: impl Fn(&[u8]) -> bool + 'a,
+    span: &'a Span,
     from: u64,
 ) -> impl Iterator<Item = (u64, &'a Change)> {
     let mut walk = history.changes.iter_from(Bound::Included(&from));
@@ -37,9 +39,9 @@ pub(super) fn changes_for<'a>(
         }
         let (&revision, change) = walk.next()?;
         if let Some(steps) = tries.next_if(|steps| *steps <= walked) {
-            found = search(store, history, start, &is_before_end, revision, steps);
+            found = search(store, history, span, revision, steps);
         }
-        walked += change.keys.as_slice().len();
+        walked += change.keys.as_slice().len().min(SCANNED_MAX);
         Some((revision, change))
     })
 }
@@ -48,18 +50,14 @@ pub(super) fn changes_for<'a>(
 fn search(
     store: &Store,
     history: &History,
-    start: &[u8],
-    is_before_end: impl Fn(&[u8]) -> bool,
+    span: &Span,
     after: u64,
     mut steps: usize,
 ) -> Option<BTreeSet<u64>> {
-    let written = |key: &Key| key.record().numbers().mod_revision;
-    let live = store.data.iter_from(Bound::Included(start));
-    let live = live.take_while(|(key, _)| is_before_end(key.as_slice()));
-    let first_past = (Key::bare(start), 0);
-    let past = history.past.iter_from(Bound::Included(&first_past));
-    let past = past.take_while(|((key, _), ())| is_before_end(key.as_slice()));
-    let past = past.flat_map(|((key, ended), ())| [written(key), *ended]);
+    let written = |key: &Key| key.record().mod_revision();
+    let live = elements_of(&store.data, span);
+    let past = history.past_in(span);
+    let past = past.flat_map(|(key, ended)| [written(key), *ended]);
     let mut found = BTreeSet::new();
     for mut revision in live.map(|(key, _)| written(key)).chain(past) {
         steps = steps.checked_sub(1)?;
@@ -68,7 +66,7 @@ fn search(
             steps = steps.checked_sub(LOOKUP_STEPS)?;
             match &history.changes.get(&revision)?.keys {
                 Touched::Overwritten(old) => revision = written(old),
-                Touched::One(_) | Touched::Many(_) => break,
+                Touched::One(_) | Touched::Many(_) | Touched::Indexed(_) => break,
             }
         }
     }

@@ -2,45 +2,37 @@
 //!
 //! A step that finds nothing is returned too, so that the caller can pause between any two.
 
-use std::borrow::Borrow;
 use std::ops::Bound;
 
-use bytes::Bytes;
+use kvd_api::history::Position;
 use kvd_api::span::Span;
 
-use super::past::{Keys, record_at};
+use super::past::record_at;
 use super::search::changes_for;
-use super::{History, NotKept, Touched};
+use super::{Change, History, Item, Touched};
 use crate::key::Key;
 use crate::record::Record;
 use crate::store::Store;
-use crate::transaction::{count, elements_of};
+use crate::transaction::count;
+
+/// The cost of looking a changed key up, in steps of a walk through keys.
+const LOOKUP_STEPS: usize = 16;
 
 /// The steps of a walk.
 pub type Visits<'a, T> = Box<dyn Iterator<Item = T> + Send + 'a>;
 
-/// A key with its value, versions and lease, borrowed from a store.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Item<'a> {
-    /// The key.
-    pub key: &'a [u8],
-    /// The value. See also [`Item::to_value`].
-    pub value: &'a [u8],
-    /// Revision at which the key was created.
-    pub create_revision: u64,
-    /// Revision of the last write to the key.
-    pub mod_revision: u64,
-    /// Number of writes since the key was created.
-    pub version: u64,
-    /// The lease; 0 for none.
-    pub lease: u64,
-    record: &'a Record,
+/// A revision is not kept any more, or has not been reached.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("revisions {oldest} to {newest} are kept")]
+pub struct NotKept {
+    /// The oldest revision that can be read.
+    pub oldest: u64,
+    /// The newest revision.
+    pub newest: u64,
 }
 
 /// A change of one key, borrowed from a store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Event<'a> {
     /// The key.
     pub key: &'a [u8],
@@ -61,35 +53,11 @@ impl ByRevision<'_> {
     }
 }
 
-impl<'a> Item<'a> {
-    fn new(record: &'a Record) -> Item<'a> {
-        let numbers = record.numbers();
-        Item {
-            key: record.key(),
-            value: record.value(),
-            create_revision: numbers.create_revision,
-            mod_revision: numbers.mod_revision,
-            version: numbers.version,
-            lease: numbers.lease,
-            record,
-        }
-    }
-
-    /// The value for an answer. A long one is shared with the store, and a short one is copied.
-    pub fn to_value(&self) -> Bytes {
-        self.record.to_value()
-    }
-}
-
 impl Store {
     /// Sorts all keys in one step, so it must not run in an event loop.
     pub fn by_revision(&self) -> ByRevision<'_> {
         let mut all = Vec::with_capacity(self.data.len());
-        all.extend(
-            self.data
-                .iter_at(0)
-                .map(|(_, it)| (it.numbers().mod_revision, it)),
-        );
+        all.extend(self.data.iter_at(0).map(|(_, it)| (it.mod_revision(), it)));
         all.sort_unstable_by(|one, other| {
             one.0
                 .cmp(&other.0)
@@ -98,10 +66,7 @@ impl Store {
         ByRevision(all)
     }
 
-    /// Visits the keys of a span as they were at a revision, in order.
-    ///
-    /// The revision before [`Store::oldest_change`] can be read too. It is the state that the
-    /// oldest change has found.
+    /// As [`Store::visit_keys`], for a span.
     ///
     /// # Errors
     /// The revision is not kept.
@@ -110,15 +75,8 @@ impl Store {
         span: &'a Span,
         revision: u64,
     ) -> Result<Visits<'a, Option<Item<'a>>>, NotKept> {
-        let Some(history) = self.history_after(revision)? else {
-            let live = elements_of(&self.data, span);
-            return Ok(Box::new(live.map(|(_, record)| Some(Item::new(record)))));
-        };
-        let keys = Keys::new(self, history, Bound::Included(span.start().clone()));
-        let inside = keys.take_while(|key| span.contains((*key).borrow()));
-        Ok(Box::new(inside.map(move |key| {
-            record_at(self, history, key, revision).map(Item::new)
-        })))
+        let keys = self.visit_keys(Bound::Included(span.start()), span.end(), revision)?;
+        Ok(Box::new(keys.map(|(_, item)| item)))
     }
 
     /// Counts the keys of a span at a revision. The count is the sum of the steps.
@@ -138,23 +96,42 @@ impl Store {
         let Some(history) = self.history_after(revision)? else {
             return Ok(Box::new(start));
         };
-        if present < self.revision - revision {
-            let items = self.visit_items(span, revision)?;
-            return Ok(Box::new(items.map(|item| i64::from(item.is_some()))));
+        let end = match span.end() {
+            Bound::Included(end) | Bound::Excluded(end) => Some(end),
+            Bound::Unbounded => None,
+        };
+        let earlier = history.count_past_before(Some(span.start()));
+        let past = history.count_past_before(end).saturating_sub(earlier);
+        if !self.is_undone_within(history, revision, present as usize + past) {
+            let mut keys = self.visit_keys(Bound::Included(span.start()), span.end(), revision)?;
+            let lives = std::iter::from_fn(move || keys.next_life());
+            return Ok(Box::new(lives.map(|(_, life)| i64::from(life.is_some()))));
         }
-        let is_inside = move |key: &[u8]| span.contains(key);
-        let changes = changes_for(self, history, span.start(), is_inside, revision + 1);
+        let changes = changes_for(self, history, span, revision + 1);
         let undone = changes.flat_map(move |(at, change)| {
             let is_overwrite = matches!(change.keys, Touched::Overwritten(_));
-            change.keys.as_slice().iter().map(move |key| {
-                if is_overwrite || !span.contains(key.borrow()) {
+            change.keys.near(span, 0).map(move |(_, key)| {
+                if is_overwrite || !span.contains(key.as_slice()) {
                     return 0;
                 }
-                let event = self.event(history, key, key.borrow(), at);
+                let event = self.event(history, key, at);
                 i64::from(event.previous.is_some()) - i64::from(event.now.is_some())
             })
         });
         Ok(Box::new(start.chain(undone)))
+    }
+
+    /// Whether a count can undo all changes after a revision with this much work.
+    fn is_undone_within(&self, history: &History, revision: u64, steps: usize) -> bool {
+        let mut later = history.changes.iter_from(Bound::Excluded(&revision));
+        let spend = |left: usize, (_, change): (_, &Change)| {
+            left.checked_sub(if let Touched::Overwritten(_) = change.keys {
+                1
+            } else {
+                LOOKUP_STEPS * change.keys.as_slice().len()
+            })
+        };
+        self.revision - revision <= steps as u64 && later.try_fold(steps, spend).is_some()
     }
 
     /// Visits the changes of a span from a revision on, in order. Each step has its revision.
@@ -167,26 +144,35 @@ impl Store {
         from: u64,
     ) -> Result<Visits<'a, (u64, Option<Event<'a>>)>, NotKept> {
         self.history_from(from, self.oldest_change())?;
-        self.visit_held_events(span, from)
+        let steps = self.visit_held_events(span, Position::at(from))?;
+        Ok(Box::new(steps.map(|(at, event)| (at.revision, event))))
     }
 
-    /// As [`Store::visit_events`], back to [`Store::oldest_held_change`].
-    #[doc(hidden)]
+    /// As [`Store::visit_events`], back to [`Store::oldest_held_change`]. Each step has the position
+    /// from which another walk would repeat it.
+    ///
+    /// # Errors
+    /// The changes of that revision are not held any more.
     pub fn visit_held_events<'a>(
         &'a self,
         span: &'a Span,
-        from: u64,
-    ) -> Result<Visits<'a, (u64, Option<Event<'a>>)>, NotKept> {
-        let history = self.history_from(from, self.oldest_held_change())?;
+        from: Position,
+    ) -> Result<Visits<'a, (Position, Option<Event<'a>>)>, NotKept> {
+        let history = self.history_from(from.revision, self.oldest_held_change())?;
         if let Span::Key(key) = span {
-            return Ok(self.visit_events_of_key(history, key, from));
+            return Ok(self.visit_events_of_key(history, key, from.revision));
         }
-        let changes = changes_for(self, history, span.start(), |key| span.contains(key), from);
-        Ok(Box::new(changes.flat_map(move |(at, change)| {
-            change.keys.as_slice().iter().map(move |key| {
-                let is_inside = span.contains(key.borrow());
-                let event = || self.event(history, key, key.borrow(), at);
-                (at, is_inside.then(event))
+        let changes = changes_for(self, history, span, from.revision);
+        Ok(Box::new(changes.flat_map(move |(revision, change)| {
+            let first = if revision == from.revision {
+                from.passed
+            } else {
+                0
+            };
+            change.keys.near(span, first).map(move |(passed, key)| {
+                let is_inside = span.contains(key.as_slice());
+                let event = is_inside.then(|| self.event(history, key, revision));
+                (Position { revision, passed }, event)
             })
         })))
     }
@@ -197,7 +183,7 @@ impl Store {
         history: &'a History,
         name: &'a [u8],
         from: u64,
-    ) -> Visits<'a, (u64, Option<Event<'a>>)> {
+    ) -> Visits<'a, (Position, Option<Event<'a>>)> {
         let key = Key::bare(name);
         let live = self.data.get(name);
         let mut after = from - 1;
@@ -207,30 +193,79 @@ impl Store {
                 found = history.next_changes(&key, after, live).into_iter();
             }
             after = found.next()?;
-            Some((after, Some(self.event(history, &key, name, after))))
+            let now = match found.as_slice().first() {
+                Some(next) => history.before(&key, *next),
+                None => record_at(self, history, &key, after),
+            };
+            let event = Event {
+                key: name,
+                now: now.map(Item::new),
+                previous: history.before(&key, after).map(Item::new),
+            };
+            Some((Position::at(after), Some(event)))
         }))
     }
 
-    /// The change of a key at a revision. `name` has the bytes of `key`, but may live longer.
-    fn event<'a>(&'a self, history: &'a History, key: &Key, name: &'a [u8], at: u64) -> Event<'a> {
-        let now = record_at(self, history, key, at).filter(|it| it.numbers().mod_revision == at);
+    /// The kept changes of a key up to a revision, the newest first. Each has its revision, and what
+    /// the key held after it.
+    pub fn changes_back(
+        &self,
+        name: &[u8],
+        newest: u64,
+    ) -> impl Iterator<Item = (u64, Option<Item<'_>>)> {
+        let key = Key::bare(name);
+        let mut until = newest;
+        let history = self.history.as_ref();
+        let mut now = history.and_then(|history| record_at(self, history, &key, newest));
+        std::iter::from_fn(move || {
+            let history = history?;
+            // The record that a deletion has ended is always in the map.
+            let deletion = || {
+                let earlier = history
+                    .past
+                    .count_before(Bound::Excluded(&(key.clone(), until)));
+                let ((old, ended), ()) = history.past.iter_at(earlier.checked_sub(1)?).next()?;
+                (*old == key).then_some(*ended)
+            };
+            let at = now.map(Record::mod_revision).or_else(deletion);
+            let at = at.filter(|at| *at >= history.first)?;
+            until = at - 1;
+            let written = std::mem::replace(&mut now, history.before(&key, at));
+            Some((at, written.map(Item::new)))
+        })
+    }
+
+    /// The change of a key at a revision. `key` is the one that this revision has in the history.
+    fn event<'a>(&'a self, history: &'a History, key: &'a Key, at: u64) -> Event<'a> {
+        // It has the previous record or the new one. One from a snapshot may be bare.
+        let previous = match key.record().mod_revision() {
+            0 => history.before(key, at),
+            written => (written < at).then(|| key.record()),
+        };
         Event {
-            key: name,
-            now: now.map(Item::new),
-            previous: history.before(key, at).map(Item::new),
+            key: key.as_slice(),
+            now: record_at(self, history, key, at).map(Item::new),
+            previous: previous.map(Item::new),
         }
     }
 
-    /// The history, if it has all changes after the revision; `None` if there are no such changes.
-    fn history_after(&self, revision: u64) -> Result<Option<&History>, NotKept> {
-        if revision == self.revision {
-            return Ok(None);
-        }
-        let has_all = |history: &&History| (history.first - 1..self.revision).contains(&revision);
-        let history = self.history.as_ref().filter(has_all);
-        history.map(Some).ok_or(NotKept {
-            oldest: self.oldest_revision(),
+    /// The history, unless `from` lies before `oldest`.
+    fn history_from(&self, from: u64, oldest: u64) -> Result<&History, NotKept> {
+        let history = self.history.as_ref().filter(|_| oldest <= from);
+        history.ok_or(self.changes_not_kept())
+    }
+
+    /// The error for a watcher whose changes are not kept.
+    pub fn changes_not_kept(&self) -> NotKept {
+        NotKept {
+            oldest: self.oldest_change(),
             newest: self.revision,
-        })
+        }
+    }
+
+    /// The oldest revision whose changes are kept; one above the newest if there is none.
+    pub fn oldest_change(&self) -> u64 {
+        let history = self.history.as_ref();
+        history.map_or(self.revision + 1, |history| history.first)
     }
 }

@@ -398,7 +398,7 @@ impl Builder {
         let keys = match (change.keys.len(), change.is_overwrite) {
             (1, true) => Touched::Overwritten(change.keys.remove(0)),
             (1, false) => Touched::One(change.keys.remove(0)),
-            (_, false) => Touched::Many(change.keys.into()),
+            (_, false) => Touched::many(change.keys.into_iter()),
             (_, true) => return Err(block.malformed()),
         };
         let (revision, dated, signature) = (change.revision, change.dated, change.signature);

@@ -225,7 +225,9 @@ impl SnapshotWriter {
                     Touched::Overwritten(old) => {
                         ChangeElement::Overwritten(LeasedItem::new(old.record()))
                     }
-                    Touched::One(_) | Touched::Many(_) => ChangeElement::Key(key.borrow()),
+                    Touched::One(_) | Touched::Many(_) | Touched::Indexed(_) => {
+                        ChangeElement::Key(key.borrow())
+                    }
                 };
                 content = codec::extend(content, &element);
                 place = Some((*revision, count));

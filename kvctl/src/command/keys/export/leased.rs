@@ -9,20 +9,26 @@ use kvd_api::protocol::{Consistency, Refusal};
 use kvd_api::transaction::Condition;
 use kvd_client::client::{Client, ClientError, Lock};
 
-use crate::command::all_leases;
 use crate::output::Printer;
 
 /// The most checks that may find a data key instead of a lock. Each check costs a write, so later
 /// keys are exported unchecked.
 const MISSES_MAX: u32 = 1_000;
 
-/// The leases of a cluster. A key is left out only if it is certain to belong to a lock.
+/// The most leases that are asked for one by one. Listing the rest is then quicker.
+const SINGLE_QUESTIONS_MAX: u32 = 100;
+
+/// The leases of a cluster, as far as the exported keys name them. A key is left out only if it is
+/// certain to belong to a lock.
 #[derive(Default)]
 pub(super) struct Leased {
-    /// The leases that have keys.
+    /// The listed leases that have keys.
     leases: HashSet<u64>,
-    /// The number of keys of all leases.
+    /// The number of their keys.
     keys: u64,
+    /// The leases after this one are not listed yet.
+    unlisted_after: Option<u64>,
+    single_questions: u32,
     left_out: u64,
     misses: u32,
 }
@@ -36,13 +42,31 @@ impl Leased {
         if consistency == Consistency::Local {
             return Ok(Leased::default());
         }
-        let mut leases = all_leases(client).await?;
-        leases.retain(|lease| lease.keys > 0);
-        Ok(Leased {
-            leases: leases.iter().map(|lease| lease.id).collect(),
-            keys: leases.iter().map(|lease| lease.keys).sum(),
-            ..Leased::default()
-        })
+        let mut leased = Leased::default();
+        leased.list_after(0, client).await?;
+        Ok(leased)
+    }
+
+    async fn list_after(&mut self, after: u64, client: &Client) -> Result<(), ClientError> {
+        let (leases, more) = client.leases(after, 0).await?;
+        self.unlisted_after = leases.last().filter(|_| more).map(|lease| lease.id);
+        for lease in leases.iter().filter(|lease| lease.keys > 0) {
+            self.leases.insert(lease.id);
+            self.keys += lease.keys;
+        }
+        Ok(())
+    }
+
+    async fn has_keys(&mut self, id: u64, client: &Client) -> Result<bool, ClientError> {
+        while let Some(after) = self.unlisted_after.filter(|after| *after < id) {
+            if self.single_questions < SINGLE_QUESTIONS_MAX {
+                self.single_questions += 1;
+                let (next, _) = client.leases(id - 1, 1).await?;
+                return Ok(next.iter().any(|lease| lease.id == id && lease.keys > 0));
+            }
+            self.list_after(after, client).await?;
+        }
+        Ok(self.leases.contains(&id))
     }
 
     /// Whether a key holds a lock or waits for one.
@@ -51,10 +75,12 @@ impl Leased {
         client: &Client,
         key: &Bytes,
     ) -> Result<bool, ClientError> {
-        let named = Lock::lease_named_by(key).filter(|lease| self.leases.contains(lease));
-        let Some(lease) = named.filter(|_| self.misses < MISSES_MAX) else {
+        let Some(lease) = Lock::lease_named_by(key).filter(|_| self.misses < MISSES_MAX) else {
             return Ok(false);
         };
+        if !self.has_keys(lease, client).await? {
+            return Ok(false);
+        }
         let (key, op) = (key.clone(), CmpOp::Equal);
         let check = client.txn().when(Condition::Lease { key, op, lease });
         let is_of_lock = match check.run().await {
@@ -80,6 +106,8 @@ impl Leased {
         }
         if self.keys > self.left_out {
             printer.note("note: the cluster has keys with leases; an export has no leases, so an import makes such keys permanent");
+        } else if self.unlisted_after.is_some() {
+            printer.note("note: the cluster has many leases; an export has no leases, so an import makes their keys permanent");
         }
     }
 }

@@ -9,7 +9,6 @@
 //! applied at a time, and later entries wait. See `docs/dev/design/020`.
 
 use bytes::Bytes;
-use kvd_store::history::ChangedKeys;
 use kvd_store::store::{Applied, Store};
 use raft_core::{Entry, LogIndex};
 
@@ -36,7 +35,6 @@ pub struct ApplyOrder {
 pub struct ApplyOutcome {
     pub(crate) store: Store,
     pub(crate) applied: Applied,
-    pub(super) changed: ChangedKeys,
 }
 
 /// The driver's knowledge of the thread that applies heavy entries and drops stores.
@@ -68,16 +66,10 @@ impl ApplyOrder {
     /// Applies the entry. This may take seconds.
     pub fn carry_out(self) -> ApplyOutcome {
         let mut store = self.store;
-        let revision = store.revision();
         let applied = store.apply(self.index.0, &self.payload);
         // The next call frees as much as the entry has added, so it must not be one of the loop.
         store.free_unspared_history(0);
-        let changed = ChangedKeys::since(revision + 1, &store);
-        ApplyOutcome {
-            store,
-            applied,
-            changed,
-        }
+        ApplyOutcome { store, applied }
     }
 }
 

@@ -136,8 +136,11 @@ fn quiet_watcher_outlasts_cuts() {
     overwrite(&mut world);
     let store = world.node(2).driver.store();
     assert!(store.oldest_change() > from.revision);
-    let watch =
-        |key: &'static str| store.changes(&WatchQuery::new(KeyRange::Key(key.into()), from));
+    let watch = |key: &'static str| {
+        let query = WatchQuery::new(KeyRange::Key(key.into()), from);
+        let (mut proofs, mut work) = Default::default();
+        kvd_read::pages::changes(store, &query, usize::MAX, false, &mut proofs, &mut work)
+    };
     assert!(watch("quiet").is_ok());
     assert!(watch("k000").is_err());
 }

@@ -1,38 +1,36 @@
-//! Filters, sorts and cuts the keys of a range.
+//! Translates the options of a range, and encodes its keys.
 
-use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use kvd_account::{Charge, Holder, Kind, TimeSlice};
+use kvd_account::{Holder, Kind, TimeSlice};
 use kvd_etcd_proto::{
     Error, KeyValue, RangeRequest, RangeResponse, RangeStreamResponse, SortOrder, SortTarget,
 };
-use kvd_store::history::Item;
-use prost::Message;
-use tokio::sync::Semaphore;
+use kvd_read::{Order, Selection, SortBy, Sorted};
+use parking_lot::Mutex;
 use tonic::Status;
 
-use super::selection::Selection;
 use super::translate;
 use crate::call::Call;
-use crate::service::keys::{self, key_value};
-use crate::wire::{List, Out, SHORT_BYTES, Sink, take_slot};
-
-/// A sort of more keys than this needs one of the slots for large sorts.
-const SMALL_SORT_MAX: u64 = 4_096;
-
-/// The most keys that a sort holds at a time.
-const BATCH_KEYS: u64 = 32_768;
-
-/// The memory of a key in a sort.
-const SORTED_KEY_BYTES: usize = 256;
+use crate::refusals::of_lost_revision;
+use crate::service::keys;
+use crate::wire::{Element as _, List, Out, SHORT_BYTES, Shown, Sink};
 
 /// A part of `RangeStream` ends with the key that reaches this size.
 const PART_BYTES: usize = 256 << 10;
+
+/// The keys that a range answers with.
+pub(super) struct Selected {
+    list: kvd_read::List,
+    shows_values: bool,
+    /// The holder of the connection.
+    holder: Arc<Holder>,
+    /// Keeps the sorted keys from their measurement until they are sent. Only an answer with one list
+    /// can: an earlier list might wait for this memory.
+    kept: Option<Mutex<Option<Sorted>>>,
+}
 
 /// Checks a range, and gets a view that has its revision.
 pub(super) async fn select(call: &Call, request: &RangeRequest) -> Result<Selection, Status> {
@@ -55,52 +53,56 @@ pub(crate) async fn range_stream(
     sink: &mut Sink,
 ) -> Result<(), Status> {
     let selection = select(call, &request).await?;
-    let (options, present) = (Options::of(&request), selection.view.store.revision());
-    if options.is_sorted() && options.order != SortOrder::None || options.is_filtered() {
+    let present = selection.view.store.revision();
+    let is_ordered =
+        SortOrder::of(request.sort_order).is_some_and(|order| order != SortOrder::None);
+    if is_ordered && order(&request) != Order::default() || is_filtered(&request) {
         return Err(Status::unimplemented(
             "RangeStream does not support custom sort orders or revision filters",
         ));
     }
     let _view = sink.holder.keep_view();
-    let mut time_slice = TimeSlice::begin();
     let count = selection
-        .count(&call.shared.counts, &mut time_slice)
-        .await?;
+        .count(&call.shared.counts, &mut TimeSlice::begin_walk())
+        .await;
+    let count = count.map_err(of_lost_revision)?;
+    let selected = Selected::new(call, selection, &request, count, false);
     let wanted = if request.count_only {
         0
     } else {
-        count.min(options.limit)
+        count.min(selected.list.limit)
     };
-    let selected = Selected::new(call, selection, &request, count);
-    let (mut sorted, mut last, mut _sorted_bytes) = (Vec::new().into_iter(), None, None);
-    let (mut cursor, mut part, mut bytes) = (
-        selected.selection.cursor(&mut time_slice).await?,
-        RangeResponse::default(),
-        0,
-    );
-    for left in (1..=wanted).rev() {
+    let mut sorted = None;
+    if let Some(bytes) = selected.list.sort_bytes().filter(|_| wanted > 0) {
+        let keys = sorted.insert(selected.sort(bytes, &mut TimeSlice::begin()).await?);
+        keys.charge = sink.holder.charge(Kind::Request, keys.charge.bytes());
+    }
+    let mut sorted = sorted.as_ref().map(Sorted::items);
+    let mut time_slice = TimeSlice::begin();
+    let mut cursor = selected
+        .list
+        .in_order(&mut time_slice)
+        .await
+        .map_err(of_lost_revision)?;
+    let mut part = RangeResponse::default();
+    let mut bytes = 0;
+    for _ in 0..wanted {
         if bytes >= PART_BYTES {
             send_part(call, std::mem::take(&mut part), sink).await?;
             bytes = 0;
         }
-        if options.is_sorted() && sorted.len() == 0 {
-            let (batch, ..) = selected
-                .next_batch(last, left.min(SMALL_SORT_MAX), &mut time_slice)
-                .await?;
-            _sorted_bytes = Some(sink.holder.charge(Kind::Request, size_of_val(&batch[..])));
-            sorted = batch.into_iter();
-        }
-        last = if options.is_sorted() {
+        let item = if let Some(sorted) = &mut sorted {
+            time_slice.step().await;
             sorted.next()
         } else {
             cursor.next(&mut time_slice).await
         };
-        let shown = options.show(last.ok_or(Error::Corrupt)?);
-        bytes += shown.encoded_len().max(size_of::<KeyValue>());
+        let shown = Shown::new(item.ok_or(Error::Corrupt)?, selected.shows_values);
+        bytes += shown.size().max(size_of::<KeyValue>());
         if bytes > SHORT_BYTES {
             sink.reserve(bytes.max(PART_BYTES)).await?;
         }
-        part.kvs.push(shown);
+        part.kvs.push(shown.to_message());
     }
     part.header = call.header(present);
     part.more = !request.count_only && wanted < count;
@@ -114,194 +116,129 @@ async fn send_part(call: &Call, part: RangeResponse, sink: &mut Sink) -> Result<
     sink.send(answer).await
 }
 
-/// The keys that a range answers with.
-pub(super) struct Selected {
-    selection: Selection,
-    options: Options,
-    /// The slots for large sorts, if this is one.
-    slots: Option<Arc<Semaphore>>,
-    /// Who holds how much memory while a batch is sorted. It is not the client, which would count as a
-    /// slow reader.
-    sorter: Option<(Arc<Holder>, usize)>,
+fn order(request: &RangeRequest) -> Order {
+    Order {
+        by: match SortTarget::of(request.sort_target).unwrap_or(SortTarget::Key) {
+            SortTarget::Key => SortBy::Key,
+            SortTarget::Version => SortBy::Version,
+            SortTarget::Create => SortBy::Created,
+            SortTarget::Mod => SortBy::Modified,
+            SortTarget::Value => SortBy::Value,
+        },
+        is_descending: SortOrder::of(request.sort_order) == Some(SortOrder::Descend),
+    }
 }
 
-struct Options {
-    limit: u64,
-    order: SortOrder,
-    target: SortTarget,
-    keys_only: bool,
-    modified: RangeInclusive<i64>,
-    created: RangeInclusive<i64>,
+fn is_filtered(request: &RangeRequest) -> bool {
+    let modified = [request.min_mod_revision, request.max_mod_revision];
+    modified != [0; 2] || [request.min_create_revision, request.max_create_revision] != [0; 2]
 }
 
-/// The position of a key in a sorted range. Equal ranks are ordered by key.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Rank<'a> {
-    Up((u64, &'a [u8])),
-    Down(Reverse<(u64, &'a [u8])>),
-}
-
-const UNFILTERED: RangeInclusive<i64> = i64::MIN..=i64::MAX;
-
-impl Options {
-    fn of(request: &RangeRequest) -> Options {
-        let or = |given, unset| if given == 0 { unset } else { given };
-        let between = |min, max| or(min, i64::MIN)..=or(max, i64::MAX);
-        let limit = u64::try_from(request.limit).ok().filter(|limit| *limit > 0);
-        Options {
-            limit: limit.unwrap_or(u64::MAX),
-            order: SortOrder::of(request.sort_order).unwrap_or(SortOrder::None),
-            target: SortTarget::of(request.sort_target).unwrap_or(SortTarget::Key),
-            keys_only: request.keys_only,
-            modified: between(request.min_mod_revision, request.max_mod_revision),
-            created: between(request.min_create_revision, request.max_create_revision),
-        }
-    }
-
-    /// Whether the order is another than that of the store.
-    fn is_sorted(&self) -> bool {
-        self.order == SortOrder::Descend || self.target != SortTarget::Key
-    }
-
-    fn is_filtered(&self) -> bool {
-        self.modified != UNFILTERED || self.created != UNFILTERED
-    }
-
-    fn passes(&self, item: &Item<'_>) -> bool {
-        self.modified.contains(&item.mod_revision.cast_signed())
-            && self.created.contains(&item.create_revision.cast_signed())
-    }
-
-    /// The most keys that a sort looks at. With a target but no order, etcd cuts the range to one
-    /// key more than the limit before it sorts.
-    fn sorted_max(&self) -> u64 {
-        if self.order == SortOrder::None && !self.is_filtered() {
-            self.limit.saturating_add(1)
-        } else {
-            u64::MAX
-        }
-    }
-
-    fn rank<'a>(&self, item: &Item<'a>) -> Rank<'a> {
-        let field = match self.target {
-            SortTarget::Key => (0, item.key),
-            SortTarget::Version => (item.version, &[][..]),
-            SortTarget::Create => (item.create_revision, &[][..]),
-            SortTarget::Mod => (item.mod_revision, &[][..]),
-            SortTarget::Value => (0, item.value),
-        };
-        match self.order {
-            SortOrder::None | SortOrder::Ascend => Rank::Up(field),
-            SortOrder::Descend => Rank::Down(Reverse(field)),
-        }
-    }
-
-    fn show(&self, item: Item<'_>) -> KeyValue {
-        let mut shown = key_value(item);
-        if self.keys_only {
-            shown.value = Bytes::new();
-        }
-        shown
+/// The revisions that pass a filter. 0 is not set, and no revision is below 1.
+fn between(min: i64, max: i64) -> RangeInclusive<u64> {
+    keys::revision(min)..=if max == 0 {
+        u64::MAX
+    } else {
+        keys::revision(max)
     }
 }
 
 impl Selected {
-    /// `count`: the number of keys in the selection.
+    /// `count`: the number of keys in the selection. `is_alone`: the answer has no other list.
     pub(super) fn new(
         call: &Call,
         selection: Selection,
         request: &RangeRequest,
         count: u64,
+        is_alone: bool,
     ) -> Selected {
-        let options = Options::of(request);
-        let is_large = options.is_sorted() && count.min(options.limit) > SMALL_SORT_MAX;
-        let batch_bytes = count.min(options.limit).min(BATCH_KEYS) as usize * SORTED_KEY_BYTES;
+        let limit = u64::try_from(request.limit)
+            .ok()
+            .filter(|limit| *limit > 0)
+            .unwrap_or(u64::MAX);
+        // With a target but no order, etcd cuts the range to one key more than the limit before it sorts.
+        let is_unordered =
+            SortOrder::of(request.sort_order).is_none_or(|order| order == SortOrder::None);
+        let is_cut_first = is_unordered && !is_filtered(request);
         Selected {
-            sorter: (options.is_sorted() && batch_bytes > SHORT_BYTES)
-                .then(|| (call.shared.node.account().own(), batch_bytes)),
-            selection,
-            options,
-            slots: is_large.then(|| call.shared.large_sorts.clone()),
+            list: kvd_read::List {
+                selection,
+                count,
+                limit,
+                modified: between(request.min_mod_revision, request.max_mod_revision),
+                created: between(request.min_create_revision, request.max_create_revision),
+                order: order(request),
+                sorted_max: if is_cut_first {
+                    limit.saturating_add(1)
+                } else {
+                    u64::MAX
+                },
+            },
+            shows_values: !request.keys_only,
+            holder: call.holder.clone(),
+            kept: is_alone.then(Mutex::default),
         }
+    }
+
+    /// All keys of a selection, with their values.
+    pub(super) fn all(call: &Call, selection: Selection) -> Selected {
+        Selected::new(call, selection, &RangeRequest::default(), u64::MAX, false)
+    }
+
+    /// A large sort is not charged to its client, which would count as a slow reader meanwhile.
+    async fn sort(&self, bytes: usize, time_slice: &mut TimeSlice) -> Result<Sorted, Status> {
+        let sorted = if bytes <= SHORT_BYTES {
+            self.list
+                .sort(self.holder.charge(Kind::Request, bytes), time_slice)
+                .await
+        } else {
+            time_slice.leave_queue();
+            let charge = self.holder.account().own().reserve(bytes).await;
+            self.list.sort(charge, &mut TimeSlice::begin_walk()).await
+        };
+        sorted.map_err(of_lost_revision)
     }
 
     async fn write_in_order(&self, out: &mut Out<'_>) -> Result<bool, Status> {
-        let mut cursor = self.selection.cursor(out.time_slice).await?;
-        let mut left = self.options.limit;
+        let mut cursor = self
+            .list
+            .in_order(out.time_slice)
+            .await
+            .map_err(of_lost_revision)?;
         while let Some(item) = cursor.next(out.time_slice).await {
-            if !self.options.passes(&item) {
-                continue;
-            }
-            if left == 0 {
-                return Ok(true);
-            }
-            left -= 1;
-            out.push(&self.options.show(item)).await?;
+            out.push(&Shown::new(item, self.shows_values)).await?;
         }
-        Ok(false)
+        Ok(cursor.is_cut())
     }
 
-    /// Sends the keys in batches, each of which takes a walk through the range. So a slow client
-    /// holds one batch, and no place for a sort.
-    async fn write_sorted(&self, out: &mut Out<'_>) -> Result<bool, Status> {
-        let (mut left, mut last) = (self.options.limit, None);
-        loop {
-            let (batch, has_more, sorting) = self
-                .next_batch(last, left.min(BATCH_KEYS), out.time_slice)
-                .await?;
-            let _sorting = sorting.filter(|_| !out.charge_batch(size_of_val(&batch[..])));
-            left -= batch.len() as u64;
-            last = batch.last().copied();
-            for item in batch {
-                out.push(&self.options.show(item)).await?;
-                out.time_slice.step().await;
-            }
-            out.charge_batch(0);
-            if !has_more || left == 0 {
-                return Ok(has_more);
-            }
-        }
-    }
-
-    /// The first keys after `last` in the wanted order, whether more follow, and their memory. A tree
-    /// sorts them in small steps.
-    async fn next_batch<'a>(
-        &'a self,
-        last: Option<Item<'a>>,
-        count: u64,
-        time_slice: &mut TimeSlice,
-    ) -> Result<(Vec<Item<'a>>, bool, Option<Charge>), Status> {
-        let _slot = match &self.slots {
-            Some(slots) => Some(take_slot(slots).await?),
-            None => None,
+    async fn write_sorted(&self, bytes: usize, out: &mut Out<'_>) -> Result<bool, Status> {
+        let mut sorted = match self.kept.as_ref().and_then(|kept| kept.lock().take()) {
+            Some(sorted) => sorted,
+            None => self.sort(bytes, out.time_slice).await?,
         };
-        let charge = match &self.sorter {
-            Some((holder, bytes)) => Some(holder.reserve(*bytes).await),
-            None => None,
-        };
-        let (options, mut cursor) = (&self.options, self.selection.cursor(time_slice).await?);
-        let position = |item: &Item<'a>| (options.rank(item), item.key);
-        let after = last.as_ref().map(position);
-        let (mut sorted, mut has_more) = (BTreeMap::new(), false);
-        for _ in 0..options.sorted_max() {
-            let Some(item) = cursor.next(time_slice).await else {
-                break;
-            };
-            if options.passes(&item) && Some(position(&item)) > after {
-                sorted.insert(position(&item), item);
-            }
-            has_more |= sorted.len() as u64 > count && sorted.pop_last().is_some();
+        let is_sent = out.charge_batch(sorted.charge.bytes());
+        if is_sent {
+            sorted.charge.resize(0);
         }
-        Ok((sorted.into_values().collect(), has_more, charge))
+        for item in sorted.items() {
+            out.push(&Shown::new(item, self.shows_values)).await?;
+            out.time_slice.step().await;
+        }
+        out.charge_batch(0);
+        let is_cut = sorted.is_cut;
+        if let Some(kept) = self.kept.as_ref().filter(|_| !is_sent) {
+            sorted.charge = self.holder.charge(Kind::Answer, sorted.charge.bytes());
+            *kept.lock() = Some(sorted);
+        }
+        Ok(is_cut)
     }
 }
 
 impl List for Selected {
     fn write<'a>(&'a self, out: &'a mut Out<'_>) -> BoxFuture<'a, Result<bool, Status>> {
-        if self.options.is_sorted() {
-            Box::pin(self.write_sorted(out))
-        } else {
-            Box::pin(self.write_in_order(out))
+        match self.list.sort_bytes() {
+            Some(bytes) => Box::pin(self.write_sorted(bytes, out)),
+            None => Box::pin(self.write_in_order(out)),
         }
     }
 }

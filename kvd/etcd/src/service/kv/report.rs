@@ -7,16 +7,17 @@ use std::sync::Arc;
 use std::vec::IntoIter;
 
 use futures_util::future::BoxFuture;
+use kvd_account::TimeSlice;
 use kvd_api::span::Span;
 use kvd_etcd_proto::{
     DeleteRangeRequest, DeleteRangeResponse, Empty, PutRequest, PutResponse, RangeRequest,
     RangeResponse, RequestOp, ResponseHeader, TxnRequest, TxnResponse,
 };
+use kvd_read::{Selection, Written};
 use kvd_store::view::View;
 use tonic::Status;
 
 use super::range::Selected;
-use super::selection::{Selection, Written};
 use super::translate::Step;
 use crate::call::Call;
 use crate::refusals;
@@ -69,11 +70,13 @@ pub(super) struct Report<'a> {
 
 impl<'a> Report<'a> {
     pub(super) fn new(call: &'a Call, outcome: Outcome) -> Report<'a> {
+        let mut lister = call.lister();
+        lister.time_slice = TimeSlice::begin_walk();
         Report {
             call,
             outcome,
             written: None,
-            lister: call.lister(),
+            lister,
         }
     }
 
@@ -88,7 +91,8 @@ impl<'a> Report<'a> {
             (selection.revision, selection.written) = (request.revision.cast_unsigned(), None);
         }
         let counts = &self.call.shared.counts;
-        let count = selection.count(counts, &mut self.lister.time_slice).await?;
+        let count = selection.count(counts, &mut self.lister.time_slice).await;
+        let count = count.map_err(refusals::of_lost_revision)?;
         let mut head = RangeResponse {
             header: self.header(is_whole),
             count: count.cast_signed(),
@@ -97,7 +101,7 @@ impl<'a> Report<'a> {
         if request.count_only || count == 0 {
             return Ok(self.call.answer(&head));
         }
-        let selected = Selected::new(self.call, selection, request, count);
+        let selected = Selected::new(self.call, selection, request, count, is_whole);
         let listed = self.lister.list(KVS, selected).await?;
         head.more = listed.is_cut;
         Ok(self.call.answer(&head).with_list(listed))
@@ -198,7 +202,11 @@ impl<'a> Report<'a> {
         previous: Option<Selection>,
     ) -> Result<Answer, Status> {
         match previous {
-            Some(keys) => Ok(answer.with_list(self.lister.list(field, keys).await?)),
+            Some(keys) => Ok(answer.with_list(
+                self.lister
+                    .list(field, Selected::all(self.call, keys))
+                    .await?,
+            )),
             None => Ok(answer),
         }
     }

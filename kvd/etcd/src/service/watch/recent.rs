@@ -5,10 +5,10 @@ use std::ops::RangeInclusive;
 use std::sync::Weak;
 
 use kvd_api::span::Span;
+use kvd_read::Filter;
 use kvd_store::view::View;
 use parking_lot::Mutex;
 
-use super::watcher::Wanted;
 use crate::wire::{Encoding, Listed};
 
 /// Each list has at most the size of a slice.
@@ -19,7 +19,7 @@ pub(super) struct Asked {
     pub(super) view: Weak<View>,
     pub(super) span: Span,
     pub(super) revisions: RangeInclusive<u64>,
-    pub(super) wanted: Wanted,
+    pub(super) filter: Filter,
     pub(super) encoding: Encoding,
 }
 
@@ -47,7 +47,7 @@ impl PartialEq for Asked {
     fn eq(&self, other: &Asked) -> bool {
         self.view.ptr_eq(&other.view)
             && self.revisions == other.revisions
-            && (self.wanted, self.encoding) == (other.wanted, other.encoding)
+            && (self.filter, self.encoding) == (other.filter, other.encoding)
             && self.span == other.span
     }
 }

@@ -1,6 +1,5 @@
 //! Reads the events of one watcher from views, a message at a time.
 
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -8,19 +7,20 @@ use futures_util::future::BoxFuture;
 use kvd_account::{Charge, TimeSlice};
 use kvd_api::limits::CommandLimits;
 use kvd_api::span::Span;
-use kvd_etcd_proto::{Event, EventType, FilterType, KeyValue, WatchCreateRequest, WatchResponse};
-use kvd_store::history::{self, NotKept, Visits};
+use kvd_etcd_proto::{FilterType, WatchCreateRequest, WatchResponse};
+use kvd_read::{Events, Filter, Puts};
+use kvd_store::history::{Event, NotKept, Visits};
 use kvd_store::store::Store;
 use kvd_store::view::View;
-use prost::Message;
 use tonic::{Code, Status};
 
 use super::reason;
 use super::recent::Asked;
 use crate::call::Call;
+use crate::hub::Woken;
 use crate::refusals::of_lost_revision;
-use crate::service::keys::{self, key_value};
-use crate::wire::{Field, List, Out, Sink};
+use crate::service::keys;
+use crate::wire::{Element as _, Field, List, Out, ShownEvent, Sink};
 
 const EVENTS: Field = Field::repeated(11, "events");
 
@@ -30,6 +30,9 @@ const MESSAGE_BYTES: usize = 24 << 10;
 /// A revision of more bytes is split, for a watcher that allows it.
 const FRAGMENT_BYTES: usize = 2 << 20;
 
+/// About what an event takes in protobuf beside its key and value.
+const EVENT_BYTES: usize = 24;
+
 pub(super) struct Watcher {
     /// The id that the client uses.
     pub(super) name: i64,
@@ -38,9 +41,8 @@ pub(super) struct Watcher {
     start: u64,
     /// The first revision that it has not had.
     pub(super) next: u64,
-    /// Its start was compacted before it was created.
-    is_too_late: bool,
-    wanted: Wanted,
+    dropped: Dropped,
+    filter: Filter,
     may_fragment: bool,
     wants_progress: bool,
     /// It has had no event since the last notification was due.
@@ -49,40 +51,29 @@ pub(super) struct Watcher {
     pub(super) charge: Option<Charge>,
 }
 
-/// The events that a watcher wants, and their form.
-#[derive(Clone, Copy, PartialEq)]
-pub(super) struct Wanted {
-    puts: bool,
-    deletes: bool,
-    previous: bool,
+/// What a watcher has to do about revisions that are not kept any more.
+enum Dropped {
+    Nothing,
+    /// Its start was dropped before it was created, or the hub is making its proof.
+    Unproven,
+    /// It gets these first. The Go client resumes at the revision at which it has created the watcher,
+    /// not after it. So it asks for its own write again if it has watched a key right after writing it.
+    Puts(Box<Puts>),
+    Missed,
 }
 
 /// How far a watcher has come in its round.
 pub(super) enum Served {
+    /// It needs a proof.
+    Unproven,
     Partly,
     Wholly,
     /// It cannot go on. This is its last message.
     Ended(WatchResponse),
 }
 
-/// The events of some revisions.
-struct Events {
-    view: Arc<View>,
-    span: Span,
-    revisions: RangeInclusive<u64>,
-    wanted: Wanted,
-}
-
-/// The events of a watcher in the dropped revisions, which can only be puts of the first one.
-///
-/// The Go client resumes at the revision at which it has created the watcher, not after it. So it
-/// asks for its own write again if it has watched a key right after writing it.
-struct EventsOfCut {
-    view: Arc<View>,
-    span: Span,
-    revision: u64,
-    wanted: Wanted,
-}
+/// Dropped puts, and a view that shows them.
+struct PutsIn(Box<Puts>, Arc<View>);
 
 impl Watcher {
     pub(super) fn new(create: &WatchCreateRequest, store: &Store) -> Watcher {
@@ -102,8 +93,12 @@ impl Watcher {
             } else {
                 start
             },
-            is_too_late: create.start_revision != 0 && start < store.oldest_change(),
-            wanted: Wanted {
+            dropped: if create.start_revision != 0 && start < store.oldest_change() {
+                Dropped::Unproven
+            } else {
+                Dropped::Nothing
+            },
+            filter: Filter {
                 puts: !has_filter(FilterType::NoPut),
                 deletes: !has_filter(FilterType::NoDelete),
                 previous: create.prev_kv,
@@ -118,7 +113,19 @@ impl Watcher {
     /// Whether progress to this revision may be reported. A client resumes from it, so it must not
     /// lie before the watcher's start.
     pub(super) fn has_begun(&self, revision: u64) -> bool {
-        self.start <= revision && self.next <= revision + 1
+        matches!(self.dropped, Dropped::Nothing)
+            && self.start <= revision
+            && self.next <= revision + 1
+    }
+
+    pub(super) fn wake(&mut self, woken: Woken) {
+        self.next = self.next.max(woken.from);
+        match woken.proof {
+            None => {}
+            Some(Ok(Some(puts))) if self.filter.puts => self.dropped = Dropped::Puts(puts.into()),
+            Some(Ok(_)) => self.dropped = Dropped::Nothing,
+            Some(Err(_)) => self.dropped = Dropped::Missed,
+        }
     }
 
     /// Whether a progress notification is due. Called once in each interval.
@@ -147,28 +154,16 @@ impl Watcher {
         if let Err(reason) = self.authorize(call, &view)? {
             return Ok(Served::Ended(self.refused(call, reason)));
         }
-        if self.is_too_late || self.next < view.store.oldest_held_change() {
-            let events = EventsOfCut {
-                view,
-                span: self.span.clone(),
-                revision: self.next,
-                wanted: self.wanted,
-            };
-            if !events.are_usable().await {
-                return Ok(Served::Ended(self.compacted(call, &events.view)));
+        match std::mem::replace(&mut self.dropped, Dropped::Nothing) {
+            Dropped::Nothing if self.next >= view.store.oldest_held_change() => {}
+            Dropped::Nothing | Dropped::Unproven => {
+                self.dropped = Dropped::Unproven;
+                return Ok(Served::Unproven);
             }
-            let head = WatchResponse {
-                header: call.header(self.next),
-                watch_id: self.name,
-                ..WatchResponse::default()
-            };
-            self.next = events.view.store.oldest_change();
-            self.is_too_late = false;
-            let listed = call.lister().list(EVENTS, events).await?;
-            if listed.count > 0 {
-                sink.send(call.answer(&head).with_list(listed)).await?;
+            Dropped::Puts(puts) => {
+                return Box::pin(self.send_puts(call, PutsIn(puts, view), sink)).await;
             }
-            return Ok(Served::Partly);
+            Dropped::Missed => return Ok(Served::Ended(self.compacted(call, &view))),
         }
         let Some(through) = self.send_events(call, view, last, sink).await? else {
             self.next = self.next.max(last + 1);
@@ -182,6 +177,40 @@ impl Watcher {
         })
     }
 
+    /// Ends the watcher if they do not fit into a message, or a later cut has dropped some of them.
+    async fn send_puts(
+        &self,
+        call: &Call,
+        puts: PutsIn,
+        sink: &mut Sink,
+    ) -> Result<Served, Status> {
+        let compacted = Served::Ended(self.compacted(call, &puts.1));
+        let Puts {
+            revision,
+            count,
+            bytes,
+            ..
+        } = *puts.0;
+        if bytes + count * EVENT_BYTES > FRAGMENT_BYTES {
+            return Ok(compacted);
+        }
+        let listed = call.lister().list(EVENTS, puts).await?;
+        if listed.count < count {
+            return Ok(compacted);
+        }
+        sink.send(call.answer(&self.head(call, revision)).with_list(listed))
+            .await?;
+        Ok(Served::Partly)
+    }
+
+    fn head(&self, call: &Call, revision: u64) -> WatchResponse {
+        WatchResponse {
+            header: call.header(revision),
+            watch_id: self.name,
+            ..WatchResponse::default()
+        }
+    }
+
     /// Returns the last revision that the message covers; `None` if there is no event.
     async fn send_events(
         &self,
@@ -190,16 +219,12 @@ impl Watcher {
         last: u64,
         sink: &mut Sink,
     ) -> Result<Option<u64>, Status> {
-        let head = |through| WatchResponse {
-            header: call.header(through),
-            watch_id: self.name,
-            ..WatchResponse::default()
-        };
+        let head = |through| self.head(call, through);
         let asked = Asked {
             view: Arc::downgrade(&view),
             span: self.span.clone(),
             revisions: self.next..=last,
-            wanted: self.wanted,
+            filter: self.filter,
             encoding: call.encoding,
         };
         let recent = &call.shared.recent_events;
@@ -213,14 +238,18 @@ impl Watcher {
                 view,
                 span: self.span.clone(),
                 revisions: self.next..=last,
-                wanted: self.wanted,
+                filter: self.filter,
             };
-            let Some(bytes) = events.shorten_to_message().await? else {
+            let size_of = |revision, event: Event<'_>| ShownEvent::new(revision, event).size();
+            let bytes = events
+                .shorten(MESSAGE_BYTES, size_of, &mut TimeSlice::begin())
+                .await;
+            let Some(bytes) = bytes.map_err(of_lost_revision)? else {
                 return Ok(None);
             };
             let through = *events.revisions.end();
             if self.may_fragment && bytes > FRAGMENT_BYTES {
-                events.send_fragments(call, head(through), sink).await?;
+                send_fragments(&events, call, head(through), sink).await?;
                 return Ok(Some(through));
             }
             let listed = call.lister().list(EVENTS, events).await?;
@@ -235,22 +264,22 @@ impl Watcher {
     /// The header has the last revision that the watcher has had, because a client may go on from
     /// there.
     fn refused(&self, call: &Call, cancel_reason: String) -> WatchResponse {
+        let next = match &self.dropped {
+            Dropped::Puts(puts) => puts.revision,
+            Dropped::Nothing | Dropped::Unproven | Dropped::Missed => self.next,
+        };
         WatchResponse {
-            header: call.header(self.next.saturating_sub(1)),
-            watch_id: self.name,
             canceled: true,
             cancel_reason,
-            ..WatchResponse::default()
+            ..self.head(call, next.saturating_sub(1))
         }
     }
 
     fn compacted(&self, call: &Call, view: &View) -> WatchResponse {
         WatchResponse {
-            header: call.header(0),
-            watch_id: self.name,
             canceled: true,
             compact_revision: view.store.oldest_change().cast_signed(),
-            ..WatchResponse::default()
+            ..self.head(call, 0)
         }
     }
 }
@@ -261,138 +290,57 @@ fn bound(given: &[u8]) -> Bytes {
     Bytes::copy_from_slice(&given[..given.len().min(CommandLimits::CEILING.key_bytes + 1)])
 }
 
-impl Wanted {
-    fn show(self, revision: u64, event: history::Event<'_>) -> Option<Event> {
-        let deleted = || KeyValue {
-            key: Bytes::copy_from_slice(event.key),
-            mod_revision: revision.cast_signed(),
-            ..KeyValue::default()
-        };
-        let (kind, kv) = match event.now {
-            Some(item) => self.puts.then(|| (EventType::Put, key_value(item)))?,
-            None => self.deletes.then(|| (EventType::Delete, deleted()))?,
-        };
-        Some(Event {
-            kind: kind as i32,
-            kv: Some(kv),
-            prev_kv: event.previous.filter(|_| self.previous).map(key_value),
-        })
+async fn send_fragments(
+    events: &Events,
+    call: &Call,
+    mut part: WatchResponse,
+    sink: &mut Sink,
+) -> Result<(), Status> {
+    let (mut time_slice, mut bytes) = (TimeSlice::begin(), 0);
+    let _view = sink.holder.keep_view();
+    sink.flush().await?;
+    part.fragment = true;
+    for (revision, event) in events.steps().map_err(of_lost_revision)? {
+        time_slice.step().await;
+        let Some(event) = event else { continue };
+        let event = ShownEvent::new(revision, event);
+        // An event needs a few bytes to announce itself, and a short one more than that in memory.
+        let size = (event.size() + 4).max(size_of::<kvd_etcd_proto::Event>());
+        if bytes + size > FRAGMENT_BYTES / 2 && bytes > 0 {
+            let answer = call.answer(&part);
+            part.events = Vec::new();
+            sink.send(answer).await?;
+            bytes = 0;
+        }
+        bytes += size;
+        sink.reserve(FRAGMENT_BYTES).await?;
+        part.events.push(event.to_message());
     }
+    part.fragment = false;
+    sink.send(call.answer(&part)).await
 }
 
-impl Events {
-    /// The steps of a walk through the revisions.
-    fn visits(&self) -> Result<Visits<'_, (u64, Option<Event>)>, Status> {
-        let visits = self
-            .view
-            .store
-            .visit_held_events(&self.span, *self.revisions.start());
-        let visits = visits.map_err(of_lost_revision)?;
-        let inside = visits.take_while(|(revision, _)| revision <= self.revisions.end());
-        Ok(Box::new(inside.map(|(revision, event)| {
-            (
-                revision,
-                event.and_then(|it| self.wanted.show(revision, it)),
-            )
-        })))
-    }
-
-    /// Keeps the revisions of the next message, and returns about its size; `None` if there is no
-    /// event. A large revision gets a message of its own.
-    async fn shorten_to_message(&mut self) -> Result<Option<usize>, Status> {
-        let (mut time_slice, mut first, mut bytes) = (TimeSlice::begin(), None, 0);
-        let mut last = *self.revisions.end();
-        for (revision, event) in self.visits()? {
-            time_slice.step().await;
-            let Some(event) = event else { continue };
-            let size = event.encoded_len();
-            if revision > *first.get_or_insert(revision) && bytes + size > MESSAGE_BYTES {
-                last = revision - 1;
-                break;
-            }
-            bytes += size;
+async fn write_events<'a>(
+    steps: Result<Visits<'a, (u64, Option<Event<'a>>)>, NotKept>,
+    out: &mut Out<'_>,
+) -> Result<bool, Status> {
+    for (revision, event) in steps.map_err(of_lost_revision)? {
+        if let Some(event) = event {
+            out.push(&ShownEvent::new(revision, event)).await?;
         }
-        self.revisions = first.unwrap_or(last)..=last;
-        Ok(first.map(|_| bytes))
+        out.time_slice.step().await;
     }
-
-    async fn send_fragments(
-        &self,
-        call: &Call,
-        mut part: WatchResponse,
-        sink: &mut Sink,
-    ) -> Result<(), Status> {
-        let (mut time_slice, mut bytes) = (TimeSlice::begin(), 0);
-        let _view = sink.holder.keep_view();
-        sink.flush().await?;
-        part.fragment = true;
-        for (_, event) in self.visits()? {
-            time_slice.step().await;
-            let Some(event) = event else { continue };
-            // An event needs a few bytes to announce itself, and a short one more than that in memory.
-            let size = (event.encoded_len() + 4).max(size_of::<Event>());
-            if bytes + size > FRAGMENT_BYTES / 2 && bytes > 0 {
-                let answer = call.answer(&part);
-                part.events = Vec::new();
-                sink.send(answer).await?;
-                bytes = 0;
-            }
-            bytes += size;
-            sink.reserve(FRAGMENT_BYTES).await?;
-            part.events.push(event);
-        }
-        part.fragment = false;
-        sink.send(call.answer(&part)).await
-    }
+    Ok(false)
 }
 
 impl List for Events {
     fn write<'a>(&'a self, out: &'a mut Out<'_>) -> BoxFuture<'a, Result<bool, Status>> {
-        Box::pin(async move {
-            for (_, event) in self.visits()? {
-                if let Some(event) = event {
-                    out.push(&event).await?;
-                }
-                out.time_slice.step().await;
-            }
-            Ok(false)
-        })
+        Box::pin(write_events(self.steps(), out))
     }
 }
 
-impl EventsOfCut {
-    /// The steps of the proof that these are all events.
-    fn visits(&self) -> impl Iterator<Item = Result<Option<Event>, NotKept>> {
-        let steps = self.view.store.visit_cut(&self.span, self.revision);
-        steps.map(|step| Ok(step?.and_then(|event| self.wanted.show(self.revision, event))))
-    }
-
-    /// Whether they are known, and fit into a message.
-    async fn are_usable(&self) -> bool {
-        let mut time_slice = TimeSlice::begin();
-        let mut bytes = 0;
-        for step in self.visits() {
-            let Ok(event) = step else { return false };
-            bytes += event.map_or(0, |event| event.encoded_len());
-            if bytes > FRAGMENT_BYTES {
-                return false;
-            }
-            time_slice.step().await;
-        }
-        true
-    }
-}
-
-impl List for EventsOfCut {
+impl List for PutsIn {
     fn write<'a>(&'a self, out: &'a mut Out<'_>) -> BoxFuture<'a, Result<bool, Status>> {
-        Box::pin(async move {
-            for step in self.visits() {
-                if let Some(event) = step.map_err(of_lost_revision)? {
-                    out.push(&event).await?;
-                }
-                out.time_slice.step().await;
-            }
-            Ok(false)
-        })
+        Box::pin(write_events(self.0.steps(&self.1.store), out))
     }
 }

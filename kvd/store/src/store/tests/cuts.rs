@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 
 use kvd_api::etcd::EtcdChange;
-use kvd_api::history::{Position, WatchQuery};
 use kvd_api::lease::LeaseChange;
 use kvd_api::nested::{Action, NestedTxn};
 use kvd_api::protocol::MemberAddress;
@@ -13,6 +12,7 @@ use kvd_api::transaction::{Step, Transaction};
 
 use super::random_commands::Dice;
 use super::*;
+use crate::history::Trace;
 
 /// A store, beside all its changes as they are seen from outside.
 struct Watched {
@@ -75,13 +75,32 @@ impl Watched {
 
     /// All changes that a watcher gets; `None` if it is told that its revision is compacted.
     fn watch(&self, range: &KeyRange, from: u64) -> Option<Vec<(u64, Bytes)>> {
-        let query = WatchQuery::new(range.clone(), Position::at(from));
-        let answer = self.store.changes(&query).ok()?;
-        assert!(answer.next.revision > self.store.revision());
-        let changes = answer.changes.into_iter();
-        let mut all: Vec<_> = changes.map(|it| (it.revision, it.key)).collect();
+        let (span, oldest) = (Span::from(range), self.store.oldest_change());
+        if from < oldest && !self.dropped_puts(&span, from)?.is_empty() {
+            return None;
+        }
+        let steps = self.store.visit_events(&span, from.max(oldest)).unwrap();
+        let changes =
+            steps.filter_map(|(at, event)| Some((at, Bytes::copy_from_slice(event?.key))));
+        let mut all: Vec<_> = changes.collect();
         all.sort();
         Some(all)
+    }
+
+    /// The puts of the revision `from`, if the dropped revisions have had no other change since.
+    fn dropped_puts(&self, span: &Span, from: u64) -> Option<Vec<(u64, Bytes)>> {
+        let mut puts = Vec::new();
+        for trace in self.store.visit_cut(span).unwrap().flatten() {
+            match trace {
+                Trace::Put(item) if item.mod_revision == from => {
+                    puts.push((from, Bytes::copy_from_slice(item.key)));
+                }
+                Trace::Put(item) if item.mod_revision < from => {}
+                Trace::Deletion(revision) if revision < from => {}
+                Trace::Put(_) | Trace::Deletion(_) => return None,
+            }
+        }
+        (from >= self.store.oldest_provable()).then_some(puts)
     }
 
     /// Returns whether the watcher has passed dropped revisions.
@@ -110,12 +129,10 @@ impl Watched {
             .collect();
         let is_known = |change: &(u64, Bytes)| change.0 == from && !self.deletions.contains(change);
         let is_provable = from >= self.floor && dropped.iter().all(is_known);
-        let steps = self
-            .store
-            .visit_cut(span, from)
-            .filter_map(Result::transpose);
-        let found = steps.map(|step| Some((from, Bytes::copy_from_slice(step.ok()?.key))));
-        assert_eq!(found.collect::<Option<_>>(), is_provable.then_some(dropped));
+        assert_eq!(
+            self.dropped_puts(span, from),
+            is_provable.then_some(dropped)
+        );
     }
 
     /// Does one of the things that raise the floor.

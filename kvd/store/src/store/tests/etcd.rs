@@ -2,7 +2,7 @@
 //! compare random transactions and reads with a model.
 
 use kvd_api::etcd::{Alarm, EtcdChange, HISTORY_LIMITS, REVISION_MAX};
-use kvd_api::history::{Position, WatchQuery};
+use kvd_api::history::Position;
 use kvd_api::nested::{Action, COMPARED_KEYS_MAX, Comparison, Field, NestedTxn};
 use kvd_api::protocol::{MEMBERS_CEILING, MemberAddress};
 use kvd_api::span::Span;
@@ -106,11 +106,6 @@ fn old_changes_of_a_quiet_range_are_found_without_a_walk_through_all_others() {
     let found = steps.iter().filter_map(|(at, event)| event.map(|_| *at));
     assert_eq!(found.collect::<Vec<_>>(), expected);
     assert!(steps.len() < 2_000, "{} steps", steps.len());
-
-    let query = WatchQuery::new(span.covering(), Position::at(2));
-    let (found, visits) = store.changes_and_visits(&query).unwrap();
-    assert!(found.changes.iter().map(|it| it.revision).eq(expected));
-    assert!(visits < 2_000, "{visits} visits");
 }
 
 #[test]
@@ -124,12 +119,12 @@ fn compactions_spare_only_the_newest_revisions_until_those_are_released() {
     let (store, span) = (&mut cluster.replicas[0], Span::prefix("k".into()));
     while store.free_unspared_history(512) {}
     assert_eq!((store.oldest_held_change(), store.oldest_change()), (8, 11));
-    let events = store.visit_held_events(&span, 8).unwrap();
+    let events = store.visit_held_events(&span, Position::at(8)).unwrap();
     let previous = events.map(|(_, event)| event.unwrap().previous.unwrap().mod_revision);
     assert!(previous.eq(7..11));
     assert!(store.visit_events(&span, 10).is_err());
     store.free_history(1);
-    assert!(store.visit_held_events(&span, 10).is_err());
+    assert!(store.visit_held_events(&span, Position::at(10)).is_err());
 }
 
 #[test]
@@ -247,7 +242,7 @@ fn restored_and_recovered_clusters_forget_the_members_but_keep_the_table() {
 
         let all = Span::From(Bytes::new());
         let items = store.visit_items(&all, now_us).unwrap().flatten();
-        assert!(items.map(|item| item.value).eq([b"new"]));
+        assert!(items.map(|item| item.value().to_vec()).eq([b"new"]));
         assert!(store.visit_items(&all, 3).is_err());
         assert!(store.visit_events(&all, now_us).is_err());
         assert_eq!(store.visit_events(&all, now_us + 1).unwrap().count(), 0);

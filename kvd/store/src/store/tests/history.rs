@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use kvd_api::history::{Changes, Position, WatchQuery};
+use kvd_api::span::Span;
 use kvd_api::transaction::{Step, Transaction};
 use proptest::prelude::*;
 
 use super::replay;
 use super::*;
-use crate::history::NotKept;
+use crate::history::{Item, NotKept};
 
 type Contents = BTreeMap<Bytes, (Bytes, u64, u64)>;
 
@@ -19,32 +19,23 @@ fn contents(items: Vec<kvd_api::command::KeyValue>) -> Contents {
     items.into_iter().map(entry).collect()
 }
 
-/// All keys of a range at a revision, page by page.
-fn at(store: &Store, revision: u64, range: &KeyRange) -> Result<Contents, NotKept> {
-    let mut query = RangeQuery::new(range.clone());
-    query.limit = 2;
-    let mut all = Vec::new();
-    loop {
-        let page = store.query_at(revision, &query)?;
-        all.extend(page.items);
-        match page.after {
-            None => return Ok(contents(all)),
-            after => query.after = after,
-        }
-    }
+fn entry(item: Item<'_>) -> (Bytes, (Bytes, u64, u64)) {
+    let numbers = (item.value().into(), item.create_revision, item.version);
+    (Bytes::copy_from_slice(item.key), numbers)
 }
 
-/// All changes of a range from a revision on, answer by answer.
-fn changes(store: &Store, from: u64, range: &KeyRange) -> Result<Vec<Changes>, NotKept> {
-    let mut query = WatchQuery::new(range.clone(), Position::at(from));
-    query.want_previous = true;
-    let mut all = Vec::new();
-    while query.from.revision <= store.revision() {
-        let next = store.changes(&query)?;
-        assert!(next.next > query.from, "no progress at {:?}", query.from);
-        query.from = next.next;
-        all.push(next);
-    }
+/// All keys of a range at a revision.
+fn at(store: &Store, revision: u64, range: &KeyRange) -> Result<Contents, NotKept> {
+    let span = Span::from(range);
+    let all: Contents = store
+        .visit_items(&span, revision)?
+        .flatten()
+        .map(entry)
+        .collect();
+    assert_eq!(
+        store.visit_count(&span, revision)?.sum::<i64>(),
+        all.len() as i64
+    );
     Ok(all)
 }
 
@@ -52,47 +43,25 @@ fn changes(store: &Store, from: u64, range: &KeyRange) -> Result<Vec<Changes>, N
 fn old_revisions_show_the_store_as_it_was() {
     let mut cluster = Cluster::new();
     cluster.run(put("old", "0"));
-    let early = cluster.replicas[0].query_at(1, &RangeQuery::key("old"));
+    let early = at(&cluster.replicas[0], 0, &KeyRange::All);
     assert!(early.is_err(), "a cluster without history keeps nothing");
     cluster.start_history();
     cluster.run(put("color", "red"));
     cluster.run(put("color", "blue"));
     cluster.run(delete(KeyRange::Key("color".into())));
     let value = |revision| {
-        let store = &cluster.replicas[0];
-        let page = store.query_at(revision, &RangeQuery::key("color")).unwrap();
-        page.items.first().map(|item| item.value.clone())
+        let all = at(&cluster.replicas[0], revision, &KeyRange::All).unwrap();
+        all.get("color".as_bytes()).map(|(value, ..)| value.clone())
     };
     assert_eq!(value(2), Some("red".into()));
     assert_eq!(value(3), Some("blue".into()));
     assert_eq!(value(4), None);
-    let refused = |revision| {
-        let store = &cluster.replicas[0];
-        store
-            .query_at(revision, &RangeQuery::key("old"))
-            .unwrap_err()
-    };
+    let refused = |revision| at(&cluster.replicas[0], revision, &KeyRange::All).unwrap_err();
     let expected = NotKept {
         oldest: 2,
         newest: 4,
     };
-    assert_eq!((refused(1), refused(5)), (expected, expected));
-}
-
-#[test]
-fn a_revision_that_is_too_large_for_one_answer_is_continued_without_a_loss() {
-    let mut cluster = Cluster::new();
-    cluster.start_history();
-    let keys = ["a", "b", "c", "d"];
-    let large = vec![0; 400_000];
-    let steps = keys.map(|key| Step::Op(put(key, large.clone())));
-    let transaction = Transaction::new(Vec::new(), steps.to_vec(), Vec::new());
-    cluster.run(Command::from(transaction));
-    let store = &cluster.replicas[0];
-    let answers = changes(store, store.revision(), &KeyRange::All).unwrap();
-    assert_eq!(answers.len(), 2);
-    let received = answers.iter().flat_map(|answer| &answer.changes);
-    assert!(received.map(|change| &change.key).eq(keys));
+    assert_eq!((refused(0), refused(5)), (expected, expected));
 }
 
 #[test]
@@ -239,19 +208,18 @@ proptest! {
                 prop_assert_eq!(&at(store, *revision, &range).unwrap(), expected);
             }
             let mut copy = seen[&oldest].clone();
-            for change in changes(store, oldest + 1, &range).unwrap().into_iter().flat_map(|it| it.changes) {
-                let previous = change.previous.map(|item| contents(vec![item]));
-                let known = copy.get(&change.key).cloned();
-                prop_assert_eq!(previous.and_then(|it| it.into_values().next()), known);
-                copy.remove(&change.key);
-                copy.extend(change.now.map(|item| contents(vec![item])).unwrap_or_default());
-                // A revision is complete when the next one begins; one key has one change in it.
-                prop_assert!(change.revision > oldest);
+            let span = Span::from(&range);
+            for (revision, change) in store.visit_events(&span, oldest + 1).unwrap() {
+                let Some(change) = change else { continue };
+                let previous = change.previous.map(|item| entry(item).1);
+                prop_assert_eq!(previous, copy.remove(change.key));
+                copy.extend(change.now.map(entry));
+                prop_assert!(revision > oldest);
             }
             prop_assert_eq!(&copy, &seen[&store.revision()]);
             if oldest > 1 {
-                prop_assert!(at(store, oldest - 1, &range).is_err());
-                prop_assert!(changes(store, oldest - 1, &range).is_err());
+                prop_assert!(at(store, oldest - 2, &range).is_err());
+                prop_assert!(store.visit_events(&span, oldest - 1).is_err());
             }
         }
     }

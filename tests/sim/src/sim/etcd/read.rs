@@ -50,7 +50,7 @@ fn events(store: &Store, span: &Span, from: u64) -> Result<Found, NotKept> {
 
 fn record(item: Item<'_>) -> Record {
     Record {
-        value: item.to_value(),
+        value: item.value().into(),
         create_revision: item.create_revision,
         mod_revision: item.mod_revision,
         version: item.version,

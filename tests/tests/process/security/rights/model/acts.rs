@@ -169,9 +169,13 @@ impl Range {
 
     /// `None` if kvd's own protocol has no such range.
     pub(super) fn key_range(self) -> Option<KeyRange> {
-        match self {
-            Range::From(_) => None,
-            _ => Some(self.span().covering()),
+        match self.span() {
+            Span::From(_) => None,
+            Span::Key(key) => Some(KeyRange::Key(key)),
+            span if span == Span::prefix(span.start().clone()) => {
+                Some(KeyRange::Prefix(span.start().clone()))
+            }
+            Span::Between { start, end } => Some(KeyRange::Between { start, end }),
         }
     }
 

@@ -6,28 +6,24 @@
 
 use std::collections::VecDeque;
 
-use bytes::Bytes;
-use kvd_account::TimeSlice;
 use kvd_api::span::Span;
+use kvd_store::history::NotKept;
 use kvd_store::store::Store;
 use parking_lot::Mutex;
-use tonic::Status;
 
-use crate::refusals::of_lost_revision;
+use crate::{Pace, to_remember};
 
 /// The lists whose last count is remembered.
 const LISTS_MAX: usize = 64;
-
-/// A span with longer bounds is not remembered, because no client is charged with it.
-const BOUNDS_BYTES_MAX: usize = 4 << 10;
 
 /// A count of fewer steps is not worth remembering.
 const STEPS_MIN: usize = 256;
 
 /// The last counts of some lists, the oldest first.
-#[derive(Default)]
-pub(crate) struct Counts(Mutex<VecDeque<Counted>>);
+#[derive(Debug, Default)]
+pub struct Counts(Mutex<VecDeque<Counted>>);
 
+#[derive(Debug)]
 struct Counted {
     span: Span,
     revision: u64,
@@ -40,17 +36,17 @@ impl Counts {
         store: &Store,
         span: &Span,
         revision: u64,
-        time_slice: &mut TimeSlice,
-    ) -> Result<u64, Status> {
+        pace: &mut impl Pace,
+    ) -> Result<u64, NotKept> {
         let Some(before) = self.take_page_before(span, revision) else {
-            let (count, steps) = walk(store, span, revision, time_slice).await?;
+            let (count, steps) = walk(store, span, revision, pace).await?;
             if steps >= STEPS_MIN {
                 self.remember(span, revision, count);
             }
             return Ok(count);
         };
         let (start, end) = (before.span.start().clone(), span.start().clone());
-        let (passed, _) = walk(store, &Span::Between { start, end }, revision, time_slice).await?;
+        let (passed, _) = walk(store, &Span::Between { start, end }, revision, pace).await?;
         let count = before.count.saturating_sub(passed);
         self.remember(span, revision, count);
         Ok(count)
@@ -65,15 +61,8 @@ impl Counts {
     }
 
     fn remember(&self, span: &Span, revision: u64, count: u64) {
-        // A clone would keep the whole request.
-        let copy = |key: &Bytes| Bytes::copy_from_slice(key);
-        let span = match span {
-            Span::Between { start, end } if start.len() + end.len() <= BOUNDS_BYTES_MAX => {
-                let (start, end) = (copy(start), copy(end));
-                Span::Between { start, end }
-            }
-            Span::From(start) if start.len() <= BOUNDS_BYTES_MAX => Span::From(copy(start)),
-            _ => return,
+        let Some(span) = to_remember(span) else {
+            return;
         };
         let mut lists = self.0.lock();
         if lists.len() == LISTS_MAX {
@@ -92,16 +81,13 @@ async fn walk(
     store: &Store,
     span: &Span,
     revision: u64,
-    time_slice: &mut TimeSlice,
-) -> Result<(u64, usize), Status> {
+    pace: &mut impl Pace,
+) -> Result<(u64, usize), NotKept> {
     let (mut count, mut steps) = (0_u64, 0);
-    for step in store
-        .visit_count(span, revision)
-        .map_err(of_lost_revision)?
-    {
+    for step in store.visit_count(span, revision)? {
         count = count.wrapping_add_signed(step);
         steps += 1;
-        time_slice.step().await;
+        pace.step().await;
     }
     Ok((count, steps))
 }

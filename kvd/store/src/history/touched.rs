@@ -1,0 +1,145 @@
+//! The keys that a revision has changed. Those of a large one can be searched.
+
+use std::ops::Bound;
+use std::sync::Arc;
+
+use kvd_api::span::Span;
+
+use crate::key::Key;
+use crate::store::Store;
+
+/// A revision with more keys than this gets an index.
+pub(super) const SCANNED_MAX: usize = 256;
+
+/// The most positions that a reader copies from an index.
+const COPIED_MAX: usize = 4_096;
+
+/// The most keys of revisions without an index that [`ChangedKeys`] sorts, which cannot pause.
+const SORTED_MAX: usize = 65_536;
+
+/// The changed keys, each one once.
+#[derive(Debug, Clone)]
+pub(crate) enum Touched {
+    /// The key with the record that it held before.
+    Overwritten(Key),
+    /// What the key held before is in [`History::past`](super::History::past), or nothing.
+    One(Key),
+    Many(Arc<[Key]>),
+    Indexed(Arc<Indexed>),
+}
+
+/// The keys of a large revision.
+#[derive(Debug)]
+pub(crate) struct Indexed {
+    /// In the order of their changes, which is a part of the replicated state.
+    keys: Box<[Key]>,
+    /// The positions of the keys, in the order of the keys.
+    by_key: Box<[u32]>,
+}
+
+/// The keys that some revisions have changed.
+#[derive(Debug, Default)]
+pub struct ChangedKeys<'a> {
+    sorted: Vec<&'a [u8]>,
+    indexed: Vec<&'a Indexed>,
+}
+
+impl Touched {
+    pub(crate) fn many(keys: impl ExactSizeIterator<Item = Key>) -> Touched {
+        if keys.len() <= SCANNED_MAX {
+            return Touched::Many(keys.collect());
+        }
+        let keys: Box<[Key]> = keys.collect();
+        let mut by_key: Box<[u32]> = (0..keys.len() as u32).collect();
+        // The keys are mostly a few sorted runs, which the stable sort merges.
+        by_key.sort_by_key(|at| &keys[*at as usize]);
+        Touched::Indexed(Arc::new(Indexed { keys, by_key }))
+    }
+
+    pub(crate) fn as_slice(&self) -> &[Key] {
+        match self {
+            Touched::Overwritten(key) | Touched::One(key) => std::slice::from_ref(key),
+            Touched::Many(keys) => keys,
+            Touched::Indexed(indexed) => &indexed.keys,
+        }
+    }
+
+    /// The keys from the position `first` on, in order: all that lie in the span, and some others.
+    /// Unless none is left there is at least one, so that a reader can pause at each revision.
+    pub(super) fn near(
+        &self,
+        span: &Span,
+        first: u32,
+    ) -> impl Iterator<Item = (u32, &Key)> + use<'_> {
+        let keys = self.as_slice();
+        let mut scanned = first..keys.len() as u32;
+        let mut copied = Vec::new();
+        if let Touched::Indexed(indexed) = self {
+            let inside = indexed.positions_in(span);
+            let left = inside.iter().copied().filter(|at| *at >= first);
+            if inside.len() <= COPIED_MAX {
+                copied.extend(left);
+                copied.sort_unstable();
+                scanned.end = scanned
+                    .end
+                    .min(first.saturating_add(copied.is_empty().into()));
+            } else if let Some((lowest, highest)) = left.clone().min().zip(left.max()) {
+                scanned = lowest..highest + 1;
+            }
+        }
+        let positions = copied.into_iter().chain(scanned);
+        positions.map(move |at| (at, &keys[at as usize]))
+    }
+}
+
+impl Indexed {
+    fn key(&self, at: u32) -> &[u8] {
+        self.keys[at as usize].as_slice()
+    }
+
+    fn positions_from(&self, start: &[u8]) -> &[u32] {
+        &self.by_key[self.by_key.partition_point(|at| self.key(*at) < start)..]
+    }
+
+    fn positions_in(&self, span: &Span) -> &[u32] {
+        let later = self.positions_from(span.start());
+        &later[..later.partition_point(|at| span.contains(self.key(*at)))]
+    }
+}
+
+impl<'a> ChangedKeys<'a> {
+    /// The keys that were changed from a revision on; `None` if those revisions are not held any
+    /// more, or are too many.
+    pub fn since(revision: u64, store: &'a Store) -> Option<ChangedKeys<'a>> {
+        let history = store.history.as_ref();
+        let history = history.filter(|history| history.first_held() <= revision)?;
+        let mut changed = ChangedKeys::default();
+        for (_, change) in history.changes.iter_from(Bound::Included(&revision)) {
+            if let Touched::Indexed(indexed) = &change.keys {
+                changed.indexed.push(indexed);
+            } else {
+                let keys = change.keys.as_slice().iter();
+                changed.sorted.extend(keys.map(Key::as_slice));
+            }
+            if changed.sorted.len() + changed.indexed.len() * SCANNED_MAX > SORTED_MAX {
+                return None;
+            }
+        }
+        changed.sorted.sort();
+        Some(changed)
+    }
+
+    /// The first of the keys that is not less than `start`.
+    pub fn first_from(&self, start: &[u8]) -> Option<&'a [u8]> {
+        let sorted = self
+            .sorted
+            .get(self.sorted.partition_point(|key| *key < start));
+        let first =
+            |indexed: &&'a Indexed| Some(indexed.key(*indexed.positions_from(start).first()?));
+        self.indexed
+            .iter()
+            .filter_map(first)
+            .chain(sorted.copied())
+            .min()
+    }
+}
