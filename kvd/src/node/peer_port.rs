@@ -21,6 +21,10 @@ use tokio::sync::oneshot;
 use crate::config::Config;
 use crate::exit::Failure;
 
+/// The answer for `curl` and its like. That for nodes names UDP, and they compare it byte for byte.
+const FOR_TOOLS: &str = "HTTP/1.0 501 Not Implemented\r\n\r\nThis is the peer port of kvd, which speaks no HTTP. \
+    kvctl status shows whether its links use TCP or UDP.\n";
+
 /// It is closed when it is dropped.
 pub(crate) struct PeerPort {
     pub(crate) address: SocketAddr,
@@ -144,11 +148,15 @@ async fn accept_all(mut listener: TcpListener, entry: Entry, text: &'static str)
 }
 
 async fn serve(mut stream: TcpStream, entry: Option<TcpEntry>, text: &str) -> io::Result<()> {
-    let mut first = [0];
-    stream.peek(&mut first).await?;
+    let mut first = [0; 256];
+    let length = stream.peek(&mut first).await?;
     if let Some(entry) = entry.filter(|entry| entry.takes(first[0])) {
         return entry.carry(stream).await;
     }
+    // Nodes ask with HTTP/1.0, or with the greeting of the carrier.
+    let line = first[..length].split(|byte| *byte == b'\r').next();
+    let is_tool = line.is_some_and(|line| line.ends_with(b" HTTP/1.1"));
+    let text = if is_tool { FOR_TOOLS } else { text };
     stream.write_all(text.as_bytes()).await?;
     stream.shutdown().await?;
     // An unread request would reset the connection.

@@ -36,6 +36,8 @@ fn status_names_no_carrier_that_it_was_not_told() {
         let carriers = r#"kvctl --data-dir d1 status -o json | grep -o '"carrier": *"..."' | grep -o '.[cd]p'"#;
         site.until(&format!("[ $({carriers} | wc -l) -ge 2 ]"));
         assert_eq!(site.run(carriers), "tcp\ntcp\n");
+        let answer = site.run("curl -s --noproxy '*' 10.9.9.1:2380/version");
+        assert!(answer.contains("use TCP or UDP"), "{answer}");
     });
 }
 
