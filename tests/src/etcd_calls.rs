@@ -142,7 +142,18 @@ pub struct Watching {
 impl Watching {
     /// Opens a stream without watchers.
     pub async fn open(client: &Client) -> Watching {
+        Watching::open_with(client, []).await
+    }
+
+    /// Opens a stream with its first requests. etcd sends its headers only with the first answer.
+    pub async fn open_with(
+        client: &Client,
+        first: impl IntoIterator<Item = WatchRequest>,
+    ) -> Watching {
         let (requests, mut sent) = mpsc::unbounded_channel();
+        for request in first {
+            requests.send(request).expect("the receiver is here");
+        }
         let sent = futures_util::stream::poll_fn(move |context| sent.poll_recv(context));
         let answers = client.stream(Method::Watch, sent).await.expect("a stream");
         Watching { requests, answers }

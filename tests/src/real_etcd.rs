@@ -120,7 +120,16 @@ impl RealEtcd {
     /// It does not run.
     #[must_use]
     pub fn memory_bytes(&self) -> u64 {
-        anonymous_bytes(self.child.as_ref().expect("it runs").id())
+        anonymous_bytes(self.pid())
+    }
+
+    /// The id of its process.
+    ///
+    /// # Panics
+    /// It does not run.
+    #[must_use]
+    pub fn pid(&self) -> u32 {
+        self.child.as_ref().expect("it runs").id()
     }
 
     /// Runs `etcdctl` against it.
@@ -187,14 +196,14 @@ impl RealEtcd {
             .arg(format!("--advertise-client-urls={clients}"))
             .arg(format!("--listen-peer-urls={peers}"))
             .arg(format!("--initial-advertise-peer-urls={peers}"))
-            .arg(format!("--name={}", self.name))
-            .args(&self.flags);
+            .arg(format!("--name={}", self.name));
         match &self.tls {
             Some(files) => command
                 .args(tls_flags(files, ""))
                 .args(tls_flags(files, "peer-")),
             None => command.arg("--unsafe-no-fsync"),
         };
+        command.args(&self.flags);
         command
     }
 

@@ -60,34 +60,6 @@ impl Events {
             (at.revision, event.and_then(|event| self.filter.pass(event)))
         })))
     }
-
-    /// Keeps the first revisions with events, as far as they fit into `bytes_max`, and returns their
-    /// size; `None` if there is no event. A larger revision stays alone.
-    ///
-    /// # Errors
-    /// The view does not hold the first revision.
-    pub async fn shorten(
-        &mut self,
-        bytes_max: usize,
-        size_of: fn(u64, Event<'_>) -> usize,
-        pace: &mut impl Pace,
-    ) -> Result<Option<usize>, NotKept> {
-        let mut first = None;
-        let mut last = *self.revisions.end();
-        let mut bytes = 0;
-        for (revision, event) in self.steps()? {
-            pace.step().await;
-            let Some(event) = event else { continue };
-            let size = size_of(revision, event);
-            if revision > *first.get_or_insert(revision) && bytes + size > bytes_max {
-                last = revision - 1;
-                break;
-            }
-            bytes += size;
-        }
-        self.revisions = first.unwrap_or(last)..=last;
-        Ok(first.map(|_| bytes))
-    }
 }
 
 /// The first revision from `from` on that has changed a key of the span.

@@ -196,26 +196,18 @@ fn watch_in_revisions(
         }
         from = resumed.next;
     }
-    loop {
-        let mut events = Events {
-            view: Arc::new(View::new(store.clone(), 0)),
-            span: span.clone(),
-            revisions: from..=store.revision(),
-            filter: Filter {
-                puts: true,
-                deletes: true,
-                previous: true,
-            },
-        };
-        if at_once(async |steps| events.shorten(20, |_, _| 1, steps).await)
-            .unwrap()
-            .is_none()
-        {
-            return Some(all);
-        }
-        all.extend(events.steps().unwrap().filter_map(Change::of));
-        from = events.revisions.end() + 1;
-    }
+    let events = Events {
+        view: Arc::new(View::new(store.clone(), 0)),
+        span,
+        revisions: from..=store.revision(),
+        filter: Filter {
+            puts: true,
+            deletes: true,
+            previous: true,
+        },
+    };
+    all.extend(events.steps().unwrap().filter_map(Change::of));
+    Some(all)
 }
 
 #[test]

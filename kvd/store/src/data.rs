@@ -29,7 +29,7 @@ pub(crate) struct Data {
 type Tag = u8;
 
 /// Records in order, each with its key.
-pub(crate) struct Records<'a>(Iter<'a, Key, Tag>);
+pub(crate) struct Records<'a>(pub(crate) Iter<'a, Key, Tag>);
 
 impl Data {
     pub(crate) fn new() -> Data {
@@ -159,6 +159,7 @@ pub(crate) fn fetch<'a>(keys: impl Iterator<Item = &'a Key>) {
 impl<'a> Iterator for Records<'a> {
     type Item = (&'a Key, &'a Record);
 
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         let (key, _) = self.0.next()?;
         // Most reads take a few keys, so only one that enters a leaf is expected to go on.

@@ -48,7 +48,7 @@ pub(crate) use deletions::Deletions;
 pub use item::{Item, Kept, Value};
 pub use past::Keys;
 pub use touched::ChangedKeys;
-pub(crate) use touched::Touched;
+pub(crate) use touched::{Effect, Touched};
 pub use visits::{ByRevision, Event, NotKept, Visits};
 
 /// What a changed key counts beside its name and the past value. Snapshots and hashes depend on
@@ -142,10 +142,11 @@ impl History {
     /// Adds the newest revision, which wrote one key.
     pub(crate) fn add_write(&mut self, revision: u64, log_time_ms: u64, changed: Changed) {
         self.count(&changed);
-        let keys = if changed.existed && !is_in_map(revision) {
+        let keys = if changed.existed() && !is_in_map(revision) {
             Touched::Overwritten(changed.key)
         } else {
-            Touched::One(self.keep_past(revision, changed))
+            let effect = changed.effect;
+            Touched::One(self.keep_past(revision, changed), effect)
         };
         self.add(revision, log_time_ms, keys);
     }
@@ -153,11 +154,12 @@ impl History {
     /// Adds the newest revision, with what each key held before.
     pub(crate) fn add_all(&mut self, revision: u64, log_time_ms: u64, changed: Vec<Changed>) {
         changed.iter().for_each(|it| self.count(it));
+        let effect = Effect::common(changed.iter().map(|changed| changed.effect));
         let keys = match <[Changed; 1]>::try_from(changed) {
-            Ok([only]) => Touched::One(self.keep_past(revision, only)),
+            Ok([only]) => Touched::One(self.keep_past(revision, only), effect),
             Err(many) => {
                 let keep = |changed| self.keep_past(revision, changed);
-                Touched::many(many.into_iter().map(keep))
+                Touched::many(many.into_iter().map(keep), effect)
             }
         };
         self.add(revision, log_time_ms, keys);

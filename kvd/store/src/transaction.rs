@@ -14,6 +14,7 @@ use kvd_api::span::Span;
 use kvd_api::transaction::{Condition, Step, Transaction};
 
 use super::data::Data;
+use super::history::Effect;
 use super::key::Key;
 use super::lease::LeaseTable;
 use super::record::{Numbers, Record};
@@ -182,24 +183,35 @@ fn count_between(data: &Data, start: Bound<&[u8]>, end: Bound<&[u8]>) -> usize {
 pub(crate) struct Changed {
     /// It has the previous record if there is one, or else the new one.
     pub(crate) key: Key,
-    pub(crate) existed: bool,
+    pub(crate) effect: Effect,
 }
 
 impl Changed {
     pub(crate) fn by_write(old: Option<Key>, new: Key) -> Changed {
         Changed {
-            existed: old.is_some(),
+            effect: if old.is_some() {
+                Effect::Overwritten
+            } else {
+                Effect::Created
+            },
             key: old.unwrap_or(new),
         }
     }
 
-    fn by_removal(key: Key) -> Changed {
-        Changed { key, existed: true }
+    pub(crate) fn by_removal(key: Key) -> Changed {
+        Changed {
+            key,
+            effect: Effect::Deleted,
+        }
+    }
+
+    pub(crate) fn existed(&self) -> bool {
+        self.effect != Effect::Created
     }
 
     /// The key with its previous record.
     pub(crate) fn old(&self) -> Option<&Key> {
-        self.existed.then_some(&self.key)
+        self.existed().then_some(&self.key)
     }
 }
 
@@ -274,8 +286,8 @@ impl<'a> Changes<'a> {
 
     /// Undoes all changes.
     pub(super) fn roll_back(self) {
-        for Changed { key, existed } in self.undo.into_iter().rev() {
-            if existed {
+        for Changed { key, effect } in self.undo.into_iter().rev() {
+            if effect != Effect::Created {
                 self.data.insert(key.record())
             } else {
                 drop(self.data.remove(key.as_slice()))

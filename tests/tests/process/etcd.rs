@@ -5,6 +5,7 @@ mod door;
 mod habits;
 mod import;
 mod lagging;
+mod model;
 mod neighbours;
 mod operation;
 mod raw;

@@ -6,8 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvd_account::Account;
-use kvd_api::auth::Principal;
-use kvd_api::envelope::CommandEnvelope;
+use kvd_api::auth::{Principal, Role};
+use kvd_api::command::{Command, command_crc};
+use kvd_api::envelope::{CommandEnvelope, SessionRef};
+use kvd_api::history::HistoryChange;
 use kvd_api::limits::StoreLimits;
 use kvd_api::protocol::{Refusal, Request, Response};
 use kvd_api::rights::PasswordHash;
@@ -27,7 +29,7 @@ const WRITE_TIME: Duration = Duration::from_micros(100);
 const LOG_TIME_MS: u64 = 0;
 
 pub(super) struct FakeNode {
-    store: watch::Sender<Store>,
+    pub(super) store: watch::Sender<Store>,
     account: Arc<Account>,
     /// How long a renewal or a linearizable view takes, once the store has a revision.
     pub(super) delay: Duration,
@@ -85,6 +87,30 @@ impl FakeConnection {
             Applied::Refused(refusal) => Response::Refused(refusal.into()),
         }
     }
+}
+
+/// Drops the revisions before this one, as a cluster does by itself.
+pub(super) fn cut(store: &watch::Sender<Store>, revision: i64) {
+    let connection = FakeConnection {
+        store: store.clone(),
+        principal: Principal::new(Role::Internal, ""),
+        delay: Duration::ZERO,
+    };
+    let cut = HistoryChange::Cut {
+        revision: revision as u64,
+    };
+    for command in [Command::BeginVersion9, Command::History(cut)] {
+        let command = command.encode();
+        connection.write(Request::Write {
+            session: SessionRef::None,
+            sequence: 0,
+            done_below: 0,
+            crc: command_crc(&command),
+            command,
+            timeout_ms: 0,
+        });
+    }
+    assert_eq!(store.borrow().oldest_change(), revision as u64);
 }
 
 fn is_fresh(store: &Store, freshness: Freshness) -> bool {

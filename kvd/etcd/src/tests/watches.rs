@@ -5,7 +5,8 @@ use kvd_etcd_proto::{
 };
 
 use super::calls::*;
-use super::served::with_server;
+use super::fake::{FakeNode, cut};
+use super::served::{with_server, with_server_of};
 
 fn from(start_revision: i64) -> WatchCreateRequest {
     WatchCreateRequest {
@@ -49,6 +50,30 @@ fn progress_is_exactly_the_revision_up_to_which_all_events_were_sent() {
             assert_eq!(reached, [progress; 2]);
         }
         writer.abort();
+    });
+}
+
+/// The first watcher needs a long proof, and the second one none.
+#[test]
+fn stream_goes_on_during_a_proof_and_a_later_cut_does_not_undo_it() {
+    let node = FakeNode::new();
+    let store = node.store.clone();
+    with_server_of(node, async |server| {
+        let client = server.client();
+        fill(&client, "quiet/", 60_000, "".into()).await;
+        let start = put(&client, "busy", "").await;
+        cut(&store, put(&client, "busy", "").await);
+        let mut watching = Watching::open(&client).await;
+        watching.create("busy", from(0)).await;
+        watching.create("quiet/", from(start)).await;
+        for _ in 0..3 {
+            cut(&store, put(&client, "busy", vec![0; 1_500_000]).await);
+            assert_eq!(watching.next().await.watch_id, 0);
+        }
+        let last = put(&client, "quiet/new", "").await;
+        let answer = watching.next().await;
+        assert_eq!((answer.watch_id, answer.events.len()), (1, 1));
+        assert_eq!(revision(answer.header), last);
     });
 }
 

@@ -52,7 +52,7 @@ impl Answer {
         self.begin_field(listed.field);
         match listed.content {
             Content::Encoded(bytes) => self.tail.extend_from_slice(&bytes),
-            Content::Measured(list, bytes) => self.add_list(listed.field, list, bytes),
+            Content::Measured(list) => self.add_list(listed.field, list, listed.bytes),
         }
         self.end_field(listed.field);
         self

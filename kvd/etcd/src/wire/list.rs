@@ -138,14 +138,15 @@ impl Room {
 pub(crate) struct Listed {
     pub(crate) is_cut: bool,
     pub(crate) count: usize,
+    /// The size in protobuf.
+    pub(crate) bytes: usize,
     pub(super) field: Field,
     pub(super) content: Content,
 }
 
 pub(super) enum Content {
     Encoded(Bytes),
-    /// The list, and its size in protobuf.
-    Measured(Box<dyn List>, usize),
+    Measured(Box<dyn List>),
 }
 
 impl Listed {
@@ -187,13 +188,14 @@ impl Lister {
         let is_cut = list.write(&mut out).await?;
         let Out { count, bytes, .. } = out;
         let content = match out.target {
-            Target::Count => Content::Measured(Box::new(list), bytes),
+            Target::Count => Content::Measured(Box::new(list)),
             _ => Content::Encoded(encoded.into()),
         };
         self.time_slice.step().await;
         Ok(Listed {
             is_cut,
             count,
+            bytes,
             field,
             content,
         })
@@ -211,6 +213,14 @@ pub(crate) struct Out<'a> {
     bytes: usize,
     /// For the steps of the list that yield no element.
     pub(crate) time_slice: &'a mut TimeSlice,
+}
+
+/// How far a list has come.
+#[derive(Clone, Copy)]
+pub(crate) struct Mark {
+    pub(crate) count: usize,
+    pub(crate) bytes: usize,
+    encoded: usize,
 }
 
 pub(super) enum Target<'a> {
@@ -281,6 +291,22 @@ impl<'a> Out<'a> {
             }
         }
         Ok(())
+    }
+
+    pub(crate) fn mark(&self) -> Mark {
+        Mark {
+            count: self.count,
+            bytes: self.bytes,
+            encoded: self.buffer.len(),
+        }
+    }
+
+    /// Takes back the elements after a mark, while the list is measured.
+    pub(crate) fn rewind(&mut self, mark: Mark) {
+        assert!(!matches!(self.target, Target::Send(_)), "they were sent");
+        self.count = mark.count;
+        self.bytes = mark.bytes;
+        self.buffer.truncate(mark.encoded);
     }
 
     /// Charges the call with the sorted keys that wait for its client. Returns false if nothing is being sent.

@@ -5,7 +5,6 @@
 //! is none, the live record does. From there the chain of overwrites leads back.
 
 use std::cmp::Ordering;
-use std::iter::Peekable;
 use std::ops::{Bound, RangeBounds};
 
 use kvd_api::span::Span;
@@ -21,9 +20,11 @@ use crate::store::Store;
 const NEIGHBOURS_MAX: usize = 16;
 
 /// A walk through keys, in order. A step has a key that exists or has a past record, and what it held
-/// at the revision of the walk.
+/// at the revision of the walk. Keys that held nothing may be left out.
 pub struct Keys<'a> {
-    live: Peekable<Records<'a>>,
+    /// The next live key, once it was taken from the others.
+    taken: Option<&'a Key>,
+    live: Records<'a>,
     /// `None` for the present revision.
     past: Option<Past<'a>>,
     end: Bound<&'a [u8]>,
@@ -53,7 +54,8 @@ impl Store {
     ) -> Result<Keys<'a>, NotKept> {
         let history = self.history_after(revision)?;
         Ok(Keys {
-            live: self.data.iter_from(start).peekable(),
+            taken: None,
+            live: self.data.iter_from(start),
             past: history.map(|history| Past::new(history, start, revision)),
             end,
         })
@@ -184,12 +186,12 @@ impl<'a> Past<'a> {
 }
 
 impl<'a> Keys<'a> {
-    /// The next key, and some record of the life that it had at the revision.
+    /// The next key, and the record that leads to its life at the revision.
     #[inline]
-    pub(super) fn next_life(&mut self) -> Option<(&'a [u8], Option<&'a Record>)> {
-        let live = self.live.peek().map(|(key, _)| *key);
+    fn next_record(&mut self) -> Option<(&'a [u8], Option<&'a Record>)> {
+        self.taken = self.taken.or_else(|| Some(self.live.next()?.0));
         let old = self.past.as_ref().and_then(|past| Some(&past.next?.0));
-        let (key, order) = match (live, old) {
+        let (key, order) = match (self.taken, old) {
             (Some(live), Some(old)) => match live.cmp(old) {
                 Ordering::Greater => (old, Ordering::Greater),
                 order @ (Ordering::Less | Ordering::Equal) => (live, order),
@@ -197,21 +199,45 @@ impl<'a> Keys<'a> {
             (Some(live), None) => (live, Ordering::Less),
             (None, old) => (old?, Ordering::Greater),
         };
-        let key = key.as_slice();
-        if !RangeBounds::<[u8]>::contains(&(Bound::Unbounded, self.end), key) {
+        if !self.is_inside(key) {
             return None;
         }
-        let live = order.is_le().then(|| self.live.next()).flatten();
-        let live = live.map(|(_, record)| record);
-        let Some(past) = &mut self.past else {
-            return Some((key, live));
-        };
-        let old = order.is_ge().then(|| past.pass_key()).flatten();
-        let record = old.map(Key::record).or(live);
-        Some((
-            key,
-            record.filter(|record| record.create_revision() <= past.revision),
-        ))
+        let live = self.taken.take_if(|_| order.is_le());
+        let old = self
+            .past
+            .as_mut()
+            .filter(|_| order.is_ge())
+            .and_then(Past::pass_key);
+        Some((key.as_slice(), old.or(live).map(Key::record)))
+    }
+
+    fn is_inside(&self, key: &Key) -> bool {
+        RangeBounds::<[u8]>::contains(&(Bound::Unbounded, self.end), key.as_slice())
+    }
+
+    /// The rest of the present leaf, if those keys come next and have no past records.
+    fn plain_keys(&self, past: &Past<'_>) -> &'a [Key] {
+        let rest = self.live.0.rest_of_leaf();
+        let is_plain =
+            |last: &Key| self.is_inside(last) && past.next.is_none_or(|(old, _)| last < old);
+        if self.taken.is_none() && rest.last().is_some_and(is_plain) {
+            rest
+        } else {
+            &[]
+        }
+    }
+
+    /// For a past revision: passes some keys, and returns how many of them existed then.
+    pub(super) fn count_some(&mut self) -> Option<i64> {
+        let (_, record) = self.next_record()?;
+        let past = self.past.as_ref()?;
+        let plain = self.plain_keys(past);
+        let records = record.into_iter().chain(plain.iter().map(Key::record));
+        let count = records
+            .filter(|record| record.create_revision() <= past.revision)
+            .count();
+        self.live.0.pass(plain.len());
+        Some(count as i64)
     }
 }
 
@@ -220,10 +246,21 @@ impl<'a> Iterator for Keys<'a> {
 
     #[inline]
     fn next(&mut self) -> Option<Self::Item> {
-        let (key, mut record) = self.next_life()?;
-        if let Some(past) = &self.past {
-            record = record.and_then(|record| past.history.undo(record, past.revision));
+        let (key, record) = self.next_record()?;
+        let item = record.map(Item::new);
+        let (Some(past), Some(record), Some(found)) = (&self.past, record, item) else {
+            return Some((key, item));
+        };
+        if found.mod_revision <= past.revision {
+            return Some((key, item));
         }
-        Some((key, record.map(Item::new)))
+        if found.create_revision <= past.revision {
+            return Some((key, past.history.undo(record, past.revision).map(Item::new)));
+        }
+        // New keys mostly have new neighbours.
+        let is_new = |key: &&Key| key.record().create_revision() > past.revision;
+        let new = self.plain_keys(past).iter().take_while(is_new).count();
+        self.live.0.pass(new);
+        Some((key, None))
     }
 }

@@ -66,7 +66,7 @@ fn search(
             steps = steps.checked_sub(LOOKUP_STEPS)?;
             match &history.changes.get(&revision)?.keys {
                 Touched::Overwritten(old) => revision = written(old),
-                Touched::One(_) | Touched::Many(_) | Touched::Indexed(_) => break,
+                Touched::One(..) | Touched::Many(..) | Touched::Indexed(..) => break,
             }
         }
     }

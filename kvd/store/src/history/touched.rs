@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use kvd_api::span::Span;
 
+use crate::data::fetch;
 use crate::key::Key;
 use crate::store::Store;
 
@@ -23,9 +24,27 @@ pub(crate) enum Touched {
     /// The key with the record that it held before.
     Overwritten(Key),
     /// What the key held before is in [`History::past`](super::History::past), or nothing.
-    One(Key),
-    Many(Arc<[Key]>),
-    Indexed(Arc<Indexed>),
+    One(Key, Effect),
+    Many(Arc<[Key]>, Effect),
+    Indexed(Arc<Indexed>, Effect),
+}
+
+/// What a revision has done to each of its keys. With it, a count of the past needs no search.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Effect {
+    Created,
+    Overwritten,
+    Deleted,
+    /// The keys differ in that, or a snapshot has not told it.
+    Unknown,
+}
+
+impl Effect {
+    pub(super) fn common(mut effects: impl Iterator<Item = Effect>) -> Effect {
+        let first = effects.next().unwrap_or(Effect::Unknown);
+        let is_common = first != Effect::Unknown && effects.all(|effect| effect == first);
+        if is_common { first } else { Effect::Unknown }
+    }
 }
 
 /// The keys of a large revision.
@@ -45,23 +64,42 @@ pub struct ChangedKeys<'a> {
 }
 
 impl Touched {
-    pub(crate) fn many(keys: impl ExactSizeIterator<Item = Key>) -> Touched {
+    pub(crate) fn many(keys: impl ExactSizeIterator<Item = Key>, effect: Effect) -> Touched {
         if keys.len() <= SCANNED_MAX {
-            return Touched::Many(keys.collect());
+            return Touched::Many(keys.collect(), effect);
         }
         let keys: Box<[Key]> = keys.collect();
         let mut by_key: Box<[u32]> = (0..keys.len() as u32).collect();
         // The keys are mostly a few sorted runs, which the stable sort merges.
         by_key.sort_by_key(|at| &keys[*at as usize]);
-        Touched::Indexed(Arc::new(Indexed { keys, by_key }))
+        Touched::Indexed(Arc::new(Indexed { keys, by_key }), effect)
     }
 
     pub(crate) fn as_slice(&self) -> &[Key] {
         match self {
-            Touched::Overwritten(key) | Touched::One(key) => std::slice::from_ref(key),
-            Touched::Many(keys) => keys,
-            Touched::Indexed(indexed) => &indexed.keys,
+            Touched::Overwritten(key) | Touched::One(key, _) => std::slice::from_ref(key),
+            Touched::Many(keys, _) => keys,
+            Touched::Indexed(indexed, _) => &indexed.keys,
         }
+    }
+
+    pub(super) fn effect(&self) -> Effect {
+        match self {
+            Touched::Overwritten(_) => Effect::Overwritten,
+            Touched::One(_, effect) | Touched::Many(_, effect) | Touched::Indexed(_, effect) => {
+                *effect
+            }
+        }
+    }
+
+    /// The number of keys in a span.
+    pub(super) fn count_in(&self, span: &Span) -> usize {
+        if let Touched::Indexed(indexed, _) = self {
+            return indexed.positions_in(span).len();
+        }
+        let keys = self.as_slice().iter();
+        fetch(keys.clone());
+        keys.filter(|key| span.contains(key.as_slice())).count()
     }
 
     /// The keys from the position `first` on, in order: all that lie in the span, and some others.
@@ -74,7 +112,7 @@ impl Touched {
         let keys = self.as_slice();
         let mut scanned = first..keys.len() as u32;
         let mut copied = Vec::new();
-        if let Touched::Indexed(indexed) = self {
+        if let Touched::Indexed(indexed, _) = self {
             let inside = indexed.positions_in(span);
             let left = inside.iter().copied().filter(|at| *at >= first);
             if inside.len() <= COPIED_MAX {
@@ -115,7 +153,7 @@ impl<'a> ChangedKeys<'a> {
         let history = history.filter(|history| history.first_held() <= revision)?;
         let mut changed = ChangedKeys::default();
         for (_, change) in history.changes.iter_from(Bound::Included(&revision)) {
-            if let Touched::Indexed(indexed) = &change.keys {
+            if let Touched::Indexed(indexed, _) = &change.keys {
                 changed.indexed.push(indexed);
             } else {
                 let keys = change.keys.as_slice().iter();

@@ -9,7 +9,8 @@ use kvd_api::span::Span;
 
 use super::past::record_at;
 use super::search::changes_for;
-use super::{Change, History, Item, Touched};
+use super::touched::SCANNED_MAX;
+use super::{Change, Effect, History, Item};
 use crate::key::Key;
 use crate::record::Record;
 use crate::store::Store;
@@ -102,22 +103,31 @@ impl Store {
         };
         let earlier = history.count_past_before(Some(span.start()));
         let past = history.count_past_before(end).saturating_sub(earlier);
-        if !self.is_undone_within(history, revision, present as usize + past) {
+        // Among keys without past records, a walk takes whole leaves at a time.
+        if !self.is_undone_within(history, revision, present as usize / 4 + 2 * past) {
             let mut keys = self.visit_keys(Bound::Included(span.start()), span.end(), revision)?;
-            let lives = std::iter::from_fn(move || keys.next_life());
-            return Ok(Box::new(lives.map(|(_, life)| i64::from(life.is_some()))));
+            return Ok(Box::new(std::iter::from_fn(move || keys.count_some())));
         }
-        let changes = changes_for(self, history, span, revision + 1);
-        let undone = changes.flat_map(move |(at, change)| {
-            let is_overwrite = matches!(change.keys, Touched::Overwritten(_));
-            change.keys.near(span, 0).map(move |(_, key)| {
-                if is_overwrite || !span.contains(key.as_slice()) {
-                    return 0;
-                }
-                let event = self.event(history, key, at);
-                i64::from(event.previous.is_some()) - i64::from(event.now.is_some())
-            })
-        });
+        let undone =
+            changes_for(self, history, span, revision + 1).flat_map(move |(at, change)| {
+                let inside = || change.keys.count_in(span) as i64;
+                let known = match change.keys.effect() {
+                    Effect::Created => Some(-inside()),
+                    Effect::Overwritten => Some(0),
+                    Effect::Deleted => Some(inside()),
+                    Effect::Unknown => None,
+                };
+                let unknown = known.is_none().then(|| change.keys.near(span, 0));
+                let searched = unknown.into_iter().flatten().map(move |(_, key)| {
+                    let event = span
+                        .contains(key.as_slice())
+                        .then(|| self.event(history, key, at));
+                    event.map_or(0, |event| {
+                        i64::from(event.previous.is_some()) - i64::from(event.now.is_some())
+                    })
+                });
+                known.into_iter().chain(searched)
+            });
         Ok(Box::new(start.chain(undone)))
     }
 
@@ -125,10 +135,11 @@ impl Store {
     fn is_undone_within(&self, history: &History, revision: u64, steps: usize) -> bool {
         let mut later = history.changes.iter_from(Bound::Excluded(&revision));
         let spend = |left: usize, (_, change): (_, &Change)| {
-            left.checked_sub(if let Touched::Overwritten(_) = change.keys {
-                1
-            } else {
-                LOOKUP_STEPS * change.keys.as_slice().len()
+            let keys = change.keys.as_slice().len();
+            left.checked_sub(match change.keys.effect() {
+                Effect::Overwritten => 1,
+                Effect::Created | Effect::Deleted => keys.min(SCANNED_MAX),
+                Effect::Unknown => LOOKUP_STEPS * keys,
             })
         };
         self.revision - revision <= steps as u64 && later.try_fold(steps, spend).is_some()

@@ -71,6 +71,16 @@ impl<'a, K, V> Iter<'a, K, V> {
         (self.next == 1).then_some(self.leaf)
     }
 
+    /// The next keys, as far as they are in the present leaf.
+    pub(crate) fn rest_of_leaf(&self) -> &'a [K] {
+        &self.leaf.keys[self.next..]
+    }
+
+    /// Passes the first keys of [`Iter::rest_of_leaf`].
+    pub(crate) fn pass(&mut self, keys: usize) {
+        self.next += keys;
+    }
+
     /// Moves to the next leaf. Returns `false` if there is none.
     fn advance(&mut self) -> bool {
         while let Some((inner, child)) = self.path.last_mut() {

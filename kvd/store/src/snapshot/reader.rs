@@ -16,7 +16,7 @@ use crate::custom::MachineState;
 use crate::data::Data;
 use crate::hash::HASH_ALGORITHM;
 use crate::history::{
-    CHANGE_BYTES, Change, Dated, Deletions, History, Signature, Touched, past_separator,
+    CHANGE_BYTES, Change, Dated, Deletions, Effect, History, Signature, Touched, past_separator,
 };
 use crate::key::Key;
 use crate::lease::Lease;
@@ -393,12 +393,19 @@ impl Builder {
         let Some(mut change) = self.change.take().filter(|it| !self.is_shed(it.revision)) else {
             return Ok(());
         };
+        // A key is bare if it has no past record. Other effects depend on the data, which comes later.
+        let is_new = |key: &Key| key.record().mod_revision() == 0;
+        let effect = if change.keys.iter().all(is_new) {
+            Effect::Created
+        } else {
+            Effect::Unknown
+        };
         let history = self.history(block)?;
         let next = history.first + history.changes.len() as u64;
         let keys = match (change.keys.len(), change.is_overwrite) {
             (1, true) => Touched::Overwritten(change.keys.remove(0)),
-            (1, false) => Touched::One(change.keys.remove(0)),
-            (_, false) => Touched::many(change.keys.into_iter()),
+            (1, false) => Touched::One(change.keys.remove(0), effect),
+            (_, false) => Touched::many(change.keys.into_iter(), effect),
             (_, true) => return Err(block.malformed()),
         };
         let (revision, dated, signature) = (change.revision, change.dated, change.signature);

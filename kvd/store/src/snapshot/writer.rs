@@ -225,7 +225,7 @@ impl SnapshotWriter {
                     Touched::Overwritten(old) => {
                         ChangeElement::Overwritten(LeasedItem::new(old.record()))
                     }
-                    Touched::One(_) | Touched::Many(_) | Touched::Indexed(_) => {
+                    Touched::One(..) | Touched::Many(..) | Touched::Indexed(..) => {
                         ChangeElement::Key(key.borrow())
                     }
                 };

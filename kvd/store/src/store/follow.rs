@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Store;
+use crate::history::Effect;
 use crate::key::Key;
 use crate::transaction::{Changed, Undo};
 
@@ -34,8 +35,11 @@ impl Store {
     fn follow_one_of_many(&mut self, changed: &mut Changed) -> bool {
         let new = self.data.get_key(changed.key.as_slice()).cloned();
         self.follow_record(changed.old(), new.as_ref());
-        match (changed.existed, new) {
-            (true, _) => true,
+        match (changed.existed(), new) {
+            (true, new) => {
+                changed.effect = new.map_or(Effect::Deleted, |_| Effect::Overwritten);
+                true
+            }
             (false, None) => false,
             (false, Some(new)) => {
                 // The history must not keep a value that the command itself has replaced.

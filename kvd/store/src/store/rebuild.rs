@@ -153,7 +153,7 @@ impl Rebuild {
     pub fn delete(&mut self, revision: u64, key: &[u8]) -> Done {
         self.advance(revision)?;
         match self.store.data.remove(key) {
-            Some(key) => self.undo.push(Changed { key, existed: true }),
+            Some(key) => self.undo.push(Changed::by_removal(key)),
             None if revision <= self.compacted => self.is_partial = true,
             None => {
                 return Err(inconsistent(

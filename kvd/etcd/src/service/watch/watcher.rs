@@ -1,6 +1,6 @@
 //! Reads the events of one watcher from views, a message at a time.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -24,7 +24,7 @@ use crate::wire::{Element as _, Field, List, Out, ShownEvent, Sink};
 
 const EVENTS: Field = Field::repeated(11, "events");
 
-/// Several revisions share a message up to this size.
+/// Several revisions share a message up to this size. It takes no further one when it is half full.
 const MESSAGE_BYTES: usize = 24 << 10;
 
 /// A revision of more bytes is split, for a watcher that allows it.
@@ -32,6 +32,8 @@ const FRAGMENT_BYTES: usize = 2 << 20;
 
 /// About what an event takes in protobuf beside its key and value.
 const EVENT_BYTES: usize = 24;
+
+type Steps<'a> = Result<Visits<'a, (u64, Option<Event<'a>>)>, NotKept>;
 
 pub(super) struct Watcher {
     /// The id that the client uses.
@@ -70,6 +72,14 @@ pub(super) enum Served {
     Wholly,
     /// It cannot go on. This is its last message.
     Ended(WatchResponse),
+}
+
+/// The events of the next message. Its measurement finds out where it ends. A large revision gets a
+/// message of its own.
+struct Message {
+    events: Events,
+    /// The last revision that it covers.
+    through: OnceLock<u64>,
 }
 
 /// Dropped puts, and a view that shows them.
@@ -234,25 +244,25 @@ impl Watcher {
             drop(view);
             found
         } else {
-            let mut events = Events {
+            let events = Events {
                 view,
                 span: self.span.clone(),
                 revisions: self.next..=last,
                 filter: self.filter,
             };
-            let size_of = |revision, event: Event<'_>| ShownEvent::new(revision, event).size();
-            let bytes = events
-                .shorten(MESSAGE_BYTES, size_of, &mut TimeSlice::begin())
-                .await;
-            let Some(bytes) = bytes.map_err(of_lost_revision)? else {
+            let message = Arc::new(Message {
+                events,
+                through: OnceLock::new(),
+            });
+            let listed = call.lister().list(EVENTS, message.clone()).await?;
+            let through = *message.through.get().expect("it was measured");
+            if listed.count == 0 {
                 return Ok(None);
-            };
-            let through = *events.revisions.end();
-            if self.may_fragment && bytes > FRAGMENT_BYTES {
-                send_fragments(&events, call, head(through), sink).await?;
+            }
+            if self.may_fragment && listed.bytes > FRAGMENT_BYTES {
+                send_fragments(message.steps(), call, head(through), sink).await?;
                 return Ok(Some(through));
             }
-            let listed = call.lister().list(EVENTS, events).await?;
             recent.keep(asked, through, &listed);
             (through, listed)
         };
@@ -291,7 +301,7 @@ fn bound(given: &[u8]) -> Bytes {
 }
 
 async fn send_fragments(
-    events: &Events,
+    steps: Steps<'_>,
     call: &Call,
     mut part: WatchResponse,
     sink: &mut Sink,
@@ -300,7 +310,7 @@ async fn send_fragments(
     let _view = sink.holder.keep_view();
     sink.flush().await?;
     part.fragment = true;
-    for (revision, event) in events.steps().map_err(of_lost_revision)? {
+    for (revision, event) in steps.map_err(of_lost_revision)? {
         time_slice.step().await;
         let Some(event) = event else { continue };
         let event = ShownEvent::new(revision, event);
@@ -320,10 +330,40 @@ async fn send_fragments(
     sink.send(call.answer(&part)).await
 }
 
-async fn write_events<'a>(
-    steps: Result<Visits<'a, (u64, Option<Event<'a>>)>, NotKept>,
-    out: &mut Out<'_>,
-) -> Result<bool, Status> {
+impl Message {
+    fn steps(&self) -> Steps<'_> {
+        let through = self.through.get().copied().unwrap_or(u64::MAX);
+        Ok(Box::new(
+            self.events
+                .steps()?
+                .take_while(move |(revision, _)| *revision <= through),
+        ))
+    }
+
+    /// Returns the last revision that the message covers.
+    async fn measure(&self, out: &mut Out<'_>) -> Result<u64, Status> {
+        // The revision of the last event, and what came before that revision.
+        let (mut present, mut before) = (0, out.mark());
+        for (revision, event) in self.events.steps().map_err(of_lost_revision)? {
+            out.time_slice.step().await;
+            let Some(event) = event else { continue };
+            if std::mem::replace(&mut present, revision) != revision {
+                before = out.mark();
+            }
+            let event = ShownEvent::new(revision, event);
+            let is_full = before.bytes >= MESSAGE_BYTES / 2
+                || out.mark().bytes + event.size() > MESSAGE_BYTES;
+            if before.count > 0 && is_full {
+                out.rewind(before);
+                return Ok(revision - 1);
+            }
+            out.push(&event).await?;
+        }
+        Ok(*self.events.revisions.end())
+    }
+}
+
+async fn write_events(steps: Steps<'_>, out: &mut Out<'_>) -> Result<bool, Status> {
     for (revision, event) in steps.map_err(of_lost_revision)? {
         if let Some(event) = event {
             out.push(&ShownEvent::new(revision, event)).await?;
@@ -333,9 +373,16 @@ async fn write_events<'a>(
     Ok(false)
 }
 
-impl List for Events {
+impl List for Arc<Message> {
     fn write<'a>(&'a self, out: &'a mut Out<'_>) -> BoxFuture<'a, Result<bool, Status>> {
-        Box::pin(write_events(self.steps(), out))
+        if self.through.get().is_some() {
+            return Box::pin(write_events(self.steps(), out));
+        }
+        Box::pin(async {
+            let through = self.measure(out).await?;
+            self.through.get_or_init(|| through);
+            Ok(false)
+        })
     }
 }
 
