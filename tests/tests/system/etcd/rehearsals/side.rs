@@ -99,7 +99,7 @@ impl Side {
             Step::Command(command, node, words) => {
                 // Which files a starting node has read when they go is chance, and so is its message.
                 match *command {
-                    "wipe" => self.await_port(*node),
+                    "wipe" | "restore" => self.await_port(*node),
                     "unpack" => {
                         self.await_port(*node);
                         if self.processes.contains_key(node) {
