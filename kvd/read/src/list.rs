@@ -226,6 +226,14 @@ impl<'a> InOrder<'a> {
 }
 
 impl Sorted {
+    /// Drops the keys in steps.
+    pub async fn free(self, pace: &mut impl Pace) {
+        for kept in self.runs.into_iter().flatten() {
+            drop(kept);
+            pace.step().await;
+        }
+    }
+
     /// The keys, in their order.
     pub fn items(&self) -> Visits<'_, Item<'_>> {
         let runs = self.runs.iter().map(|run| run.iter().map(Kept::item));

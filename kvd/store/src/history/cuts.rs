@@ -74,7 +74,13 @@ impl Store {
         let history = self.history.as_ref().ok_or(self.changes_not_kept())?;
         let items = self.visit_items(span, history.first - 1)?;
         let puts = items.map(|item| item.map(Trace::Put));
-        let unfreed = history.past_in(span).map(|(key, ended)| {
+        let oldest = history.changes.first();
+        let has_unfreed = oldest.is_some_and(|(revision, _)| *revision < history.first);
+        let unfreed = has_unfreed
+            .then(|| history.past_in(span))
+            .into_iter()
+            .flatten();
+        let unfreed = unfreed.map(|(key, ended)| {
             let is_deletion =
                 *ended < history.first && !outlasts(key, *ended, &history.past, &self.data);
             is_deletion.then_some(Trace::Deletion(*ended))

@@ -44,7 +44,7 @@ struct Model<'a> {
 }
 
 fn text(bytes: &[u8]) -> String {
-    String::from_utf8(bytes.to_vec()).unwrap()
+    String::from_utf8(bytes.to_vec()).expect("the test writes text")
 }
 
 impl Source {
@@ -81,8 +81,8 @@ impl Source {
                 let change = |change: &serde_json::Value| {
                     let field = |name: &str| change[name].as_str().map(str::to_owned);
                     (
-                        change["revision"].as_u64().unwrap(),
-                        field("key").unwrap(),
+                        change["revision"].as_u64().expect("a number"),
+                        field("key").expect("a key"),
                         field("value"),
                     )
                 };
@@ -91,7 +91,7 @@ impl Source {
             Source::Etcd(watching) => {
                 let answer = watching.next().await;
                 let change = |event: kvd_etcd_proto::Event| {
-                    let item = event.kv.unwrap();
+                    let item = event.kv.expect("an item");
                     let value = (event.kind == EventType::Put as i32).then(|| text(&item.value));
                     (item.mod_revision as u64, text(&item.key), value)
                 };
@@ -166,10 +166,11 @@ impl Model<'_> {
             Some(format!("/get/{prefix}?prefix&rev={revision}")),
         );
         while let Some(path) = next {
-            let page = self.node.get(&path).unwrap().json();
-            let field =
-                |item: &serde_json::Value, name: &str| item[name].as_str().unwrap().to_owned();
-            let items = page["items"].as_array().unwrap().iter();
+            let page = self.node.get(&path).expect("it runs").json();
+            let field = |item: &serde_json::Value, name: &str| {
+                item[name].as_str().expect("text").to_owned()
+            };
+            let items = page["items"].as_array().expect("a list").iter();
             http.extend(items.map(|item| (field(item, "key"), field(item, "value"))));
             next = page["next"].as_str().map(str::to_owned);
         }

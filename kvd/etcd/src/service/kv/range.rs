@@ -229,6 +229,8 @@ impl Selected {
         if let Some(kept) = self.kept.as_ref().filter(|_| !is_sent) {
             sorted.charge = self.holder.charge(Kind::Answer, sorted.charge.bytes());
             *kept.lock() = Some(sorted);
+        } else {
+            sorted.free(out.time_slice).await;
         }
         Ok(is_cut)
     }
