@@ -1,4 +1,4 @@
-//! The keys that a revision has changed. Those of a large one can be searched.
+//! The keys that a revision has changed. A large revision has an index of them.
 
 use std::ops::Bound;
 use std::sync::Arc;
