@@ -52,7 +52,7 @@ pub struct Puts {
 pub struct Resumed {
     /// The dropped puts of its first revision.
     pub puts: Option<Puts>,
-    /// The next revision with an event; one above the newest if there is none.
+    /// The first revision that the watcher must read. All earlier ones have no further event for it.
     pub next: u64,
 }
 

@@ -1,8 +1,8 @@
 //! Reads the data as it was at a past revision.
 //!
-//! Of the records of a key that have ended after that revision, the oldest one in
-//! [`History::past`] belongs to the life that the key had then, unless it was created later. If there
-//! is none, the live record does. From there the chain of overwrites leads back.
+//! The search for a key begins at its first record in [`History::past`] that has ended after that
+//! revision. A key without such a record begins at its live one. The search then follows the chain
+//! of overwrites back. A record that was created after the revision shows that the key was absent.
 
 use std::cmp::Ordering;
 use std::ops::{Bound, RangeBounds};

@@ -274,7 +274,7 @@ impl Store {
         }
     }
 
-    /// The oldest revision whose changes are kept; one above the newest if there is none.
+    /// The oldest revision whose changes are kept. An empty history begins at the next revision.
     pub fn oldest_change(&self) -> u64 {
         let history = self.history.as_ref();
         history.map_or(self.revision + 1, |history| history.first)
