@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 
-use crate::Holder;
+use crate::{Holder, SMALL_ANSWER_BYTES};
 
 /// What memory is used for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,8 +74,9 @@ impl Sums {
         self.0[kind as usize].fetch_add(bytes, Relaxed)
     }
 
-    pub(crate) fn subtract(&self, kind: Kind, bytes: usize) {
-        self.0[kind as usize].fetch_sub(bytes, Relaxed);
+    /// Returns the sum before.
+    pub(crate) fn subtract(&self, kind: Kind, bytes: usize) -> usize {
+        self.0[kind as usize].fetch_sub(bytes, Relaxed)
     }
 }
 
@@ -90,6 +91,31 @@ impl Charge {
         self.kind
     }
 
+    /// Whose memory it is.
+    pub fn holder(&self) -> &Arc<Holder> {
+        &self.holder
+    }
+
+    /// The size of an answer that it could [cover](Charge::cover) now. A small one may pass anyway.
+    pub fn room(&self) -> usize {
+        let account = &self.holder.account;
+        let free = account.room_before_queue().min(account.reserve());
+        free.max(self.bytes)
+    }
+
+    /// Takes the size of an answer. Returns `false` if that must wait for [room](Holder::reserve) first.
+    /// Any room is enough, and so is any charge that has waited.
+    #[must_use]
+    pub fn cover(&mut self, bytes: usize) -> bool {
+        let may_take = self.bytes > 0
+            || bytes <= SMALL_ANSWER_BYTES && self.holder.may_take(self.kind, bytes)
+            || self.holder.account.room_before_queue() > 0;
+        if may_take {
+            self.resize(bytes);
+        }
+        may_take
+    }
+
     /// Adds to the amount, whether there is room or not.
     pub fn grow(&mut self, bytes: usize) {
         self.resize(self.bytes + bytes);
@@ -102,6 +128,15 @@ impl Charge {
             self.holder.add(self.kind, bytes - before);
         } else if bytes < before {
             self.holder.subtract(self.kind, before - bytes);
+        }
+    }
+
+    /// Takes the whole amount, and leaves an empty charge.
+    pub fn take(&mut self) -> Charge {
+        Charge {
+            holder: self.holder.clone(),
+            kind: self.kind,
+            bytes: std::mem::take(&mut self.bytes),
         }
     }
 

@@ -3,12 +3,11 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
-use std::time::Duration;
 
 use kvd_api::cause::Limit;
 use kvd_api::protocol::Refusal;
 use parking_lot::Mutex;
-use tokio::sync::SetOnce;
+use tokio::sync::{Notify, SetOnce};
 
 use crate::charge::{SharedValue, Sums};
 use crate::ending::SLOW_MS;
@@ -22,6 +21,10 @@ const SHORT_STREAM_BYTES: usize = 256 << 10;
 
 /// The part of its allowance that even a late connection always has.
 const ASSURED_BYTES: usize = 2 << 10;
+
+/// The unread answers that a client may have, with room and without.
+const UNREAD_BYTES_MAX: usize = 4 << 20;
+const FEW_UNREAD_BYTES: usize = 8 << 10;
 
 const NO_VIEW: u64 = u64::MAX;
 
@@ -42,6 +45,7 @@ pub struct Holder {
     /// When it last made progress, had no unread answer, or was dismissed or ended.
     progress_ms: AtomicU64,
     sent_bytes: AtomicUsize,
+    has_read: Notify,
     /// The answers that the node is building for it.
     building: AtomicUsize,
     /// The turnover at which its view was taken.
@@ -81,6 +85,7 @@ impl Holder {
             shared_values: Mutex::default(),
             progress_ms: AtomicU64::default(),
             sent_bytes: AtomicUsize::default(),
+            has_read: Notify::new(),
             building: AtomicUsize::default(),
             view_from: AtomicU64::new(NO_VIEW),
             writes: AtomicUsize::default(),
@@ -156,25 +161,29 @@ impl Holder {
         while self.account.room(Kind::Answer) == 0 {
             self.account.freed.notified().await;
         }
-        self.account.has_served_queue.store(true, Relaxed);
         self.charge(Kind::Answer, bytes)
     }
 
-    /// As [`Holder::reserve`], for a caller that waits only this long. A modest one does not wait.
-    ///
-    /// # Errors
-    /// There was no room in time.
-    pub async fn reserve_within(
-        self: &Arc<Holder>,
-        bytes: usize,
-        time: Duration,
-    ) -> Result<Charge, Refusal> {
-        if let Some(charge) = self.try_charge(Kind::Answer, bytes) {
-            return Ok(charge);
+    /// Whether its client must read its answers before it gets more. Without room, a few are too many.
+    pub fn is_behind(&self) -> bool {
+        let unread = self.held(Kind::Answer);
+        unread > UNREAD_BYTES_MAX
+            || unread > FEW_UNREAD_BYTES && self.account.room(Kind::Answer) == 0
+    }
+
+    /// Waits until it [is not behind](Holder::is_behind).
+    pub async fn caught_up(&self) {
+        loop {
+            let (has_read, ticked) = (self.has_read.notified(), self.account.ticked.notified());
+            if !self.is_behind() {
+                return;
+            }
+            tokio::select! {
+                biased;
+                () = has_read => {}
+                () = ticked => {}
+            }
         }
-        let reserved = tokio::time::timeout(time, self.reserve(bytes)).await;
-        reserved
-            .map_err(|_| Limit::AnswerMemory.overloaded(self.account.budget.0.load(Relaxed) as u64))
     }
 
     /// Notes that it keeps a view of the present state. Of nested guards, the outer one counts.
@@ -225,7 +234,7 @@ impl Holder {
     /// Waits until this connection [is dismissed](Holder::is_dismissed), and returns the reason.
     pub async fn dismissed(&self) -> Refusal {
         self.dismissal.wait().await;
-        Limit::ConnectionMemory.overloaded(self.account.budget.0.load(Relaxed) as u64)
+        Limit::ConnectionMemory.overloaded(self.account.budget() as u64)
     }
 
     /// The second call ends the connection.
@@ -272,8 +281,11 @@ impl Holder {
     }
 
     pub(crate) fn subtract(&self, kind: Kind, bytes: usize) {
-        self.sums.subtract(kind, bytes);
+        let before = self.sums.subtract(kind, bytes);
         self.account.sums.subtract(kind, bytes);
+        if kind == Kind::Answer && before > FEW_UNREAD_BYTES {
+            self.has_read.notify_waiters();
+        }
         // After small amounts, the next tick wakes those who wait.
         if bytes >= ALLOWANCE_BYTES / 2 {
             self.account.freed.notify_one();

@@ -19,12 +19,16 @@ mod slots;
 mod tests;
 mod time_slice;
 mod upload;
+mod watchers;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Weak};
 
+use kvd_api::cause::Limit;
+use kvd_api::protocol::Refusal;
+use kvd_api::quota::Quotas;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -39,10 +43,14 @@ pub use self::slots::{Slot, Slots};
 pub use self::time_slice::TimeSlice;
 pub use self::upload::Upload;
 use self::upload::Uploads;
+pub use self::watchers::WatcherSlot;
 
 /// What a connection may take of each kind without room. So probes, renewals and small reads do
 /// not wait for other clients.
 pub const ALLOWANCE_BYTES: usize = 64 << 10;
+
+/// An answer up to this size may use the allowance of its connection, and then passes those that wait.
+pub const SMALL_ANSWER_BYTES: usize = 16 << 10;
 
 /// The account of one node. By default it has no limit.
 #[derive(Debug, Default)]
@@ -72,8 +80,9 @@ pub struct Account {
     /// The streams that wait to send a short message. Only the first one looks, at each tick.
     short_queue: tokio::sync::Mutex<()>,
     ticked: Notify,
-    /// The queue has taken room since [`Account::room_beside_queue`] was last called.
-    has_served_queue: AtomicBool,
+    /// Each watcher of the node has a clone.
+    watchers: Arc<()>,
+    watcher_quotas: Mutex<Quotas>,
 }
 
 /// A number of bytes.
@@ -92,12 +101,22 @@ impl Account {
         self.budget.0.store(bytes, Relaxed);
     }
 
+    /// The memory of the whole node.
+    pub fn budget(&self) -> usize {
+        self.budget.0.load(Relaxed)
+    }
+
+    /// The refusal of an answer that has waited for room in vain.
+    pub fn no_room_to_answer(&self) -> Refusal {
+        Limit::AnswerMemory.overloaded(self.budget() as u64)
+    }
+
     /// Sets the limit for all charges together, and the time.
     pub fn tick(&self, limit: usize, now_ms: u64) {
         self.limit.0.store(limit, Relaxed);
         self.now_ms.store(now_ms, Relaxed);
         self.freed.notify_one();
-        self.ticked.notify_one();
+        self.ticked.notify_waiters();
     }
 
     /// Sets a lower limit for all charges together, which holds back only answers.
@@ -135,17 +154,9 @@ impl Account {
         self.limit_of(kind).saturating_sub(self.held(kind))
     }
 
-    /// The room for answers that wait outside the [queue](Holder::reserve), and ask from time to time.
-    ///
-    /// The queue takes freed room at once. Each time that it has, these answers get a little too,
-    /// which is enough for one of any size.
-    pub fn room_beside_queue(&self) -> usize {
-        let room = self.room(Kind::Answer);
-        if self.has_served_queue.swap(false, Relaxed) {
-            room.max(ALLOWANCE_BYTES)
-        } else {
-            room
-        }
+    /// The room for an answer that has not waited. There is none while others wait.
+    fn room_before_queue(&self) -> usize {
+        self.queue.try_lock().map_or(0, |_| self.room(Kind::Answer))
     }
 
     /// Connections and watchers leave a reserve to requests, and all of them one to answers. In
@@ -167,7 +178,7 @@ impl Account {
 
     /// What each kind can count on.
     fn reserve(&self) -> usize {
-        (self.budget.0.load(Relaxed) / 64).min(self.limit.0.load(Relaxed) / 4)
+        (self.budget() / 64).min(self.limit.0.load(Relaxed) / 4)
     }
 
     /// Whether a kind has passed its limit by no more than this many reserves.

@@ -31,17 +31,29 @@ fn large_answer_waits_for_room_and_a_small_one_does_not() {
 }
 
 #[test]
-fn answers_beside_the_queue_get_one_turn_when_it_takes_all_room() {
+fn only_a_small_answer_passes_those_that_wait_for_room() {
     let account = account();
-    let holder = account.connect(Listener::Http);
-    let unread = holder.charge(Kind::Answer, LIMIT);
-    let mut queued = pin!(holder.reserve(LIMIT));
+    let [first, second] = [Listener::Http; 2].map(|listener| account.connect(listener));
+    let unread = first.charge(Kind::Answer, LIMIT);
+    let mut queued = pin!(first.reserve(1));
     assert!(queued.as_mut().now_or_never().is_none());
-    assert_eq!(account.room_beside_queue(), 0);
     drop(unread);
-    let _taken = queued.now_or_never().unwrap();
-    assert!(account.room_beside_queue() > 0);
-    assert_eq!(account.room_beside_queue(), 0);
+    let is_covered = |bytes| second.charge(Kind::Answer, 0).cover(bytes);
+    assert!(is_covered(SMALL_ANSWER_BYTES) && !is_covered(SMALL_ANSWER_BYTES + 1));
+    assert!(queued.now_or_never().unwrap().cover(2 * LIMIT));
+    assert!(is_covered(2 * LIMIT));
+}
+
+#[test]
+fn client_is_behind_until_it_reads_its_answers() {
+    for (account, unread_bytes) in [(Arc::default(), 5 << 20), (account(), LIMIT)] {
+        let holder = Account::connect(&account, Listener::Http);
+        let unread = holder.charge(Kind::Answer, unread_bytes);
+        let mut caught_up = pin!(holder.caught_up());
+        assert!(caught_up.as_mut().now_or_never().is_none());
+        drop(unread);
+        assert!(caught_up.now_or_never().is_some());
+    }
 }
 
 #[test]

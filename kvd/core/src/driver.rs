@@ -45,8 +45,11 @@ mod watches;
 mod writes;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
+use kvd_account::{Account, Holder};
 use kvd_api::limits::CommandLimits;
 use kvd_api::protocol::MemberAddress;
 use kvd_store::store::Store;
@@ -72,7 +75,6 @@ pub use self::members::applications::Evidence;
 pub use self::memory::Usage;
 pub use self::output::Output;
 pub use self::reads::backups::BackupOrder;
-pub use self::reads::paced::answer_bytes;
 pub use self::snapshots::StagedSnapshot;
 pub use self::status::Facts;
 pub use self::status::durations::Durations;
@@ -213,6 +215,12 @@ impl Driver {
 
     /// Handles one input. Call [`Driver::run_turn`] after all waiting inputs.
     pub fn step(&mut self, input: Input) {
+        self.step_queued(input, Duration::ZERO, None);
+    }
+
+    /// As [`step`](Driver::step), for an input that waited until this node had time for it. The answer
+    /// to a read or a watch is charged to `holder`, or else to the node.
+    pub fn step_queued(&mut self, input: Input, waited: Duration, holder: Option<&Arc<Holder>>) {
         // A note may come after the turn, and must not hide the remaining work from `has_more`.
         if !matches!(input, Input::Note(_)) {
             if self.halted {
@@ -220,17 +228,25 @@ impl Driver {
             }
             self.report_applied();
         }
-        self.dispatch(input);
-    }
-
-    /// As [`step`](Driver::step), for an input that waited until this node had time for it.
-    pub fn step_queued(&mut self, input: Input, waited: Duration) {
         self.replica.time.waited_us = u64::try_from(waited.as_micros()).unwrap_or(u64::MAX);
-        self.step(input);
+        self.dispatch(input, holder);
         self.replica.time.waited_us = 0;
     }
 
-    fn dispatch(&mut self, input: Input) {
+    /// The account to which the clients of this node are charged. It has no limit until the caller sets one.
+    pub fn account(&self) -> &Arc<Account> {
+        &self.replica.account
+    }
+
+    /// Ready when an answer has got the memory for which it waited, or its client has caught up.
+    pub fn poll_answers(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        if self.reads.due.poll_turn(context).is_ready() {
+            return Poll::Ready(());
+        }
+        self.watches.due.poll_turn(context)
+    }
+
+    fn dispatch(&mut self, input: Input, holder: Option<&Arc<Holder>>) {
         let replica = &mut self.replica;
         match input {
             Input::Tick => self.handle_tick(),
@@ -248,14 +264,13 @@ impl Driver {
                 client,
                 principal,
                 frame,
-            } => self.handle_request(client, principal, frame),
+            } => self.handle_request(client, principal, frame, holder),
             Input::View {
                 client,
                 freshness,
                 timeout_ms,
             } => self.handle_view(client, freshness, timeout_ms),
             Input::ClientGone(client) => {
-                replica.readers.slow.remove(&client);
                 replica.patience.remove(&client);
                 self.reads.forget_client(client);
                 self.watches.forget_client(client);
@@ -278,7 +293,7 @@ impl Driver {
                 }
             }
             Input::Answered(client, frame) => {
-                replica.effects.push(Output::Answer { client, frame });
+                replica.answer(client, frame.id, frame.body);
             }
             Input::SnapshotDamaged(id) => self.snapshots.handle_damaged(id, replica),
             Input::SnapshotWritten(written) => self.snapshots.handle_written(written, replica),
@@ -328,14 +343,8 @@ impl Driver {
         }
         if !self.halted {
             let replica = &mut self.replica;
-            let (reads_wait, watches_wait) = (self.reads.needs_room(), self.watches.needs_room());
-            if replica.readers.puts_watches_first(reads_wait, watches_wait) {
-                self.watches.answer_changed(replica);
-                self.reads.answer_confirmed(replica);
-            } else {
-                self.reads.answer_confirmed(replica);
-                self.watches.answer_changed(replica);
-            }
+            self.reads.answer_confirmed(replica);
+            self.watches.answer_changed(replica);
             memory::shed_history(replica);
             self.history.free(replica);
             self.snapshots.maybe_write(replica);

@@ -21,7 +21,7 @@ use tonic::Status;
 use crate::node::Connection;
 use crate::refusals;
 use crate::shared::Shared;
-use crate::wire::{Answer, Encoding, Field, List, Lister, Wire};
+use crate::wire::{Answer, Encoding, Field, List, Lister, Short};
 use crate::writer::Writer;
 
 /// The pause before a node is asked again.
@@ -80,15 +80,15 @@ impl Call {
     }
 
     /// Encodes a message at once, without waiting for memory. What can be much longer than its request
-    /// must be [added as a list](Call::answer_with).
-    pub(crate) fn answer(&self, message: &impl Wire) -> Answer {
+    /// is [added as a list](Call::answer_with), or [waits for a charge](crate::wire::Sink::send_long).
+    pub(crate) fn answer(&self, message: &impl Short) -> Answer {
         Answer::new(self.encoding, message)
     }
 
     /// An answer with a field that is encoded while the client reads, if it is long.
     pub(crate) async fn answer_with(
         &self,
-        message: &impl Wire,
+        message: &impl Short,
         field: Field,
         list: impl List,
     ) -> Result<Answer, Status> {

@@ -14,10 +14,9 @@ use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kvd_account::TimeSlice;
+use kvd_account::{Account, TimeSlice, WatcherSlot};
 use kvd_api::cause::Limit;
 use kvd_api::protocol::Refusal;
-use kvd_api::quota::{Claim, Quotas};
 use kvd_api::span::Span;
 use kvd_etcd_proto::Error;
 use kvd_read::{Proofs, Puts, Resumed, WatchIndex, first_change};
@@ -47,6 +46,7 @@ pub(crate) type WatcherId = u64;
 
 pub(crate) struct Hub {
     node: Arc<dyn Node>,
+    account: Arc<Account>,
     state: Mutex<State>,
     /// There is a new subscription.
     wanted: Notify,
@@ -64,7 +64,6 @@ struct State {
     unproven: VecDeque<(WatcherId, u64)>,
     last_id: WatcherId,
     subscriptions: usize,
-    quotas: Quotas,
     /// Since when the node refuses to wait for changes, because it gets none.
     stalled_since: Option<Instant>,
 }
@@ -73,7 +72,7 @@ struct Watcher {
     span: Span,
     mailbox: Arc<Mailbox>,
     standing: Standing,
-    _claim: Claim,
+    _slot: WatcherSlot,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -111,6 +110,7 @@ pub(crate) struct Subscription {
 impl Hub {
     pub(crate) fn new(node: Arc<dyn Node>) -> Hub {
         Hub {
+            account: node.account(),
             node,
             state: Mutex::default(),
             wanted: Notify::new(),
@@ -348,21 +348,19 @@ impl Subscription {
 
     /// Adds a watcher that is due.
     pub(crate) fn add(&mut self, span: &Span) -> Result<WatcherId, Status> {
-        let mut state = self.hub.state.lock();
-        let (limit, who) = (
-            self.hub.node.standing().watchers_max,
-            self.user.principal.borrowed(),
-        );
-        let free = limit.saturating_sub(state.watchers.len());
-        if free == 0 {
-            return Err(Error::TooManyRequests.into());
-        }
-        let claim = state.quotas.take(who, free, limit).map_err(|held| {
-            Status::resource_exhausted(format!(
-                "kvd: {}",
-                Limit::Watchers.overloaded_by(who.user(), held)
-            ))
+        let limit = self.hub.node.standing().watchers_max;
+        let slot = self
+            .hub
+            .account
+            .add_watcher(self.user.principal.borrowed(), limit);
+        let slot = slot.map_err(|refusal| {
+            if refusal == Limit::Watchers.overloaded(limit as u64) {
+                Error::TooManyRequests.into()
+            } else {
+                Status::resource_exhausted(format!("kvd: {refusal}"))
+            }
         })?;
+        let mut state = self.hub.state.lock();
         state.last_id += 1;
         let id = state.last_id;
         state.index.add(span, id);
@@ -370,19 +368,16 @@ impl Subscription {
             span: span.clone(),
             mailbox: self.mailbox.clone(),
             standing: Standing::Due,
-            _claim: claim,
+            _slot: slot,
         };
         state.watchers.insert(id, watcher);
-        self.hub.node.note_watchers(state.watchers.len());
         self.ids.insert(id);
         Ok(id)
     }
 
     pub(crate) fn remove(&mut self, id: WatcherId) {
         self.ids.remove(&id);
-        let mut state = self.hub.state.lock();
-        state.remove(id);
-        self.hub.node.note_watchers(state.watchers.len());
+        self.hub.state.lock().remove(id);
     }
 
     /// Parks a watcher that has had all changes before `next`, and was checked against the rights of
@@ -480,6 +475,5 @@ impl Drop for Subscription {
         let mut state = self.hub.state.lock();
         state.subscriptions -= 1;
         self.ids.iter().for_each(|id| state.remove(*id));
-        self.hub.node.note_watchers(state.watchers.len());
     }
 }

@@ -49,9 +49,6 @@ pub trait Node: Send + Sync + 'static {
         Arc::default()
     }
 
-    /// Learns the number of watchers of this API.
-    fn note_watchers(&self, _count: usize) {}
-
     /// Learns why a library has refused a request or a connection from this address.
     fn note_refusal(&self, _from: IpAddr, _why: &str) {}
 
@@ -204,7 +201,7 @@ pub struct Standing {
     pub election_timeout: Duration,
     /// When a quorum has last confirmed that the state of the node is current.
     pub confirmed_at: Option<SystemTime>,
-    /// The most watchers of this API.
+    /// The most watchers of all APIs together.
     pub watchers_max: usize,
     /// The node's limits for kvd's own commands.
     pub limits: CommandLimits,

@@ -27,7 +27,7 @@ use crate::metrics::Metrics;
 use crate::node::Node;
 use crate::shared::Shared;
 
-pub(crate) use answer::Answer;
+pub(crate) use answer::{Answer, Short};
 pub(crate) use body::Body;
 pub(crate) use incoming::Incoming;
 pub(crate) use list::{Element, List, Listed, Lister, Out, SHORT_BYTES};

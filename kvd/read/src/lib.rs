@@ -3,13 +3,15 @@
 //! - A [`Selection`] is a span at one moment. A [`List`] filters, sorts and cuts it.
 //! - The [`WatchIndex`] finds the watchers that new revisions wake. [`Proofs`] take a watcher past
 //!   revisions that were dropped, and [`Events`] are what it then receives.
-//! - [`pages`] are the answers of a limited size, for kvd's own protocol and the HTTP API.
+//! - [`pages`] are the answers of a limited size, for kvd's own protocol and the HTTP API. Their requests
+//!   wait in a [`Backlog`].
 //!
 //! Long work is an `async` function that waits for nothing but its [`Pace`]. So the caller decides
 //! whether it pauses, or gives up after some [`Steps`].
 
 #![forbid(unsafe_code)]
 
+mod backlog;
 mod counts;
 mod events;
 mod index;
@@ -18,12 +20,14 @@ mod pace;
 pub mod pages;
 mod proofs;
 mod selection;
+mod size;
 #[cfg(test)]
 mod tests;
 
 use bytes::Bytes;
 use kvd_api::span::Span;
 
+pub use self::backlog::{Backlog, Counted};
 pub use self::counts::Counts;
 pub use self::events::{Events, Filter, first_change};
 pub use self::index::WatchIndex;
@@ -31,6 +35,7 @@ pub use self::list::{InOrder, List, Order, SortBy, Sorted};
 pub use self::pace::{Pace, Steps};
 pub use self::proofs::{Proofs, Puts, Resumed};
 pub use self::selection::{Selection, Written};
+pub use self::size::{answer_bytes, changes_bytes};
 
 /// A result with longer bounds is not remembered, because no client is charged with it.
 const BOUNDS_BYTES_MAX: usize = 4 << 10;

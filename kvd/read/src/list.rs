@@ -99,19 +99,6 @@ impl Order {
 }
 
 impl List {
-    /// All keys of a selection, in the order of the keys. `count` may be too high.
-    pub fn of(selection: Selection, count: u64) -> List {
-        List {
-            selection,
-            count,
-            limit: u64::MAX,
-            modified: 0..=u64::MAX,
-            created: 0..=u64::MAX,
-            order: Order::default(),
-            sorted_max: u64::MAX,
-        }
-    }
-
     /// The memory for which [`List::sort`] needs a charge; `None` if the list can be read
     /// [without a sort](List::in_order).
     pub fn sort_bytes(&self) -> Option<usize> {

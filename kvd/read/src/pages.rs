@@ -3,7 +3,7 @@
 use std::ops::Bound;
 
 use bytes::Bytes;
-use kvd_account::Charge;
+use kvd_account::{Charge, SMALL_ANSWER_BYTES};
 use kvd_api::command::{KeyValue, RangeQuery};
 use kvd_api::history::{Changes, KeyChange, Position, WatchQuery};
 use kvd_api::span::Span;
@@ -20,8 +20,11 @@ const PAST_VISITS_MAX: usize = 2048;
 /// of work each.
 const VISITS_MAX: usize = 32_768;
 
+/// The keys and values of a page for which there is no room. Usually that is a small answer.
+const PAGE_BYTES_MIN: usize = SMALL_ANSWER_BYTES / 4;
+
 /// A page of the changes of a key ends when its keys and values have this size.
-pub const HISTORY_PAGE_BYTES: usize = 1 << 20;
+const HISTORY_PAGE_BYTES: usize = 1 << 20;
 
 /// Some keys as they were at a past revision.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -52,32 +55,20 @@ pub struct Work {
     pub proof_steps: usize,
 }
 
-fn without_value(item: Item<'_>) -> KeyValue {
-    KeyValue {
-        key: Bytes::copy_from_slice(item.key),
-        value: Bytes::new(),
-        create_revision: item.create_revision,
-        mod_revision: item.mod_revision,
-        version: item.version,
-    }
-}
-
-fn with_value(item: Item<'_>) -> KeyValue {
-    KeyValue {
-        value: item.value().into(),
-        ..without_value(item)
-    }
-}
-
 fn value_len(item: Option<Item<'_>>) -> usize {
     item.map_or(0, |item| item.value_len())
 }
 
-/// Reads keys as they were at a revision. [`RangeQuery::count_only`] is ignored.
+/// Reads keys as they were at a revision, as many as the charge has room for. [`RangeQuery::count_only`] is ignored.
 ///
 /// # Errors
 /// The revision is not kept.
-pub fn past(store: &Store, revision: u64, query: &RangeQuery) -> Result<PastPage, NotKept> {
+pub fn past(
+    store: &Store,
+    revision: u64,
+    query: &RangeQuery,
+    charge: &Charge,
+) -> Result<PastPage, NotKept> {
     let (oldest, newest) = (store.oldest_revision(), store.revision());
     if !(oldest..=newest).contains(&revision) {
         return Err(NotKept { oldest, newest });
@@ -88,7 +79,7 @@ pub fn past(store: &Store, revision: u64, query: &RangeQuery) -> Result<PastPage
         .as_deref()
         .filter(|after| *after >= span.start());
     let start = after.map_or(Bound::Included(&span.start()[..]), Bound::Excluded);
-    let mut room = store.answer_room(usize::MAX, 1);
+    let mut room = store.answer_room(charge.room().max(PAGE_BYTES_MIN), 1);
     let mut page = PastPage::default();
     let mut last = None;
     for (visits, (key, item)) in store.visit_keys(start, span.end(), revision)?.enumerate() {
@@ -99,19 +90,16 @@ pub fn past(store: &Store, revision: u64, query: &RangeQuery) -> Result<PastPage
             page.after = last.map(Bytes::copy_from_slice);
             break;
         }
-        page.items.extend(item.map(if query.keys_only {
-            without_value
-        } else {
-            with_value
-        }));
+        page.items
+            .extend(item.map(|item| item.to_key_value(!query.keys_only)));
         page.leases.extend(item.map(|item| item.lease));
         last = Some(key);
     }
     Ok(page)
 }
 
-/// The next changes of a range. An answer ends with the newest revision, or earlier when it has about
-/// `bytes`. A position after the newest revision gets an empty answer. A watcher that `has_begun` reads
+/// The next changes of a range. An answer ends with the newest revision, or earlier when it has its
+/// share of the room. A position after the newest revision gets an empty answer. A watcher that `has_begun` reads
 /// back to [`Store::oldest_held_change`].
 ///
 /// # Errors
@@ -119,7 +107,7 @@ pub fn past(store: &Store, revision: u64, query: &RangeQuery) -> Result<PastPage
 pub fn changes(
     store: &Store,
     query: &WatchQuery,
-    bytes: usize,
+    charge: &Charge,
     has_begun: bool,
     proofs: &mut Proofs,
     work: &mut Work,
@@ -141,6 +129,8 @@ pub fn changes(
         }
         from = Position::at(store.oldest_change());
     }
+    // With little memory, many watchers get short answers instead of waiting for each other.
+    let bytes = (charge.room() / 16).max(PAGE_BYTES_MIN);
     let mut room = store.answer_room(bytes, size_of::<KeyChange>());
     let mut changes = Vec::new();
     let mut next = Position::at(store.revision() + 1);
@@ -157,8 +147,8 @@ pub fn changes(
         changes.extend(event.map(|event| KeyChange {
             revision: at.revision,
             key: Bytes::copy_from_slice(event.key),
-            now: event.now.map(with_value),
-            previous: previous.map(with_value),
+            now: event.now.map(|item| item.to_key_value(true)),
+            previous: previous.map(|item| item.to_key_value(true)),
         }));
     }
     Ok(Changes {
@@ -168,21 +158,22 @@ pub fn changes(
     })
 }
 
-/// The newest kept changes of a key up to a revision. The charge gets the size of the page.
+/// The newest kept changes of a key up to a revision, as many as the charge has room for.
 pub fn history(
     store: &Store,
     key: &Bytes,
     newest: u64,
     limit: usize,
-    charge: &mut Charge,
+    charge: &Charge,
 ) -> HistoryPage {
+    let bytes_max = charge.room().clamp(PAGE_BYTES_MIN, HISTORY_PAGE_BYTES);
     let mut page = HistoryPage {
         changes: Vec::new(),
         rest: None,
     };
     let mut bytes = 0;
     for (revision, now) in store.changes_back(key, newest) {
-        if page.changes.len() >= limit || bytes >= HISTORY_PAGE_BYTES {
+        if page.changes.len() >= limit || bytes >= bytes_max {
             page.rest = page.changes.last().map(|last| last.revision - 1);
             break;
         }
@@ -190,10 +181,9 @@ pub fn history(
         page.changes.push(KeyChange {
             revision,
             key: key.clone(),
-            now: now.map(with_value),
+            now: now.map(|item| item.to_key_value(true)),
             previous: None,
         });
     }
-    charge.resize(bytes + size_of_val(&page.changes[..]));
     page
 }

@@ -1,5 +1,6 @@
 //! Compares all readers with a plain map and a list of events, under random writes and cuts.
 
+mod backlog;
 mod model;
 
 use std::sync::Arc;
@@ -22,6 +23,18 @@ fn at_once<T>(work: impl AsyncFnOnce(&mut Steps) -> T) -> T {
 
 fn charge(bytes: usize) -> Charge {
     Arc::<Account>::default().own().charge(Kind::Answer, bytes)
+}
+
+fn whole_list(selection: Selection, count: u64) -> List {
+    List {
+        selection,
+        count,
+        limit: u64::MAX,
+        modified: 0..=u64::MAX,
+        created: 0..=u64::MAX,
+        order: Order::default(),
+        sorted_max: u64::MAX,
+    }
 }
 
 /// Runs a check after each of some random steps.
@@ -86,7 +99,7 @@ fn lists_have_the_keys_of_their_revision_in_each_order() {
             limit: model.pick(&[1, 7, 100, 1_500, u64::MAX]),
             modified: model.pick(&[0, 0, revision / 2])..=u64::MAX,
             order,
-            ..List::of(selection, count)
+            ..whole_list(selection, count)
         };
         expected.retain(|row| list.modified.contains(&row.modified));
         let rank = |row: &Row| match order.by {
@@ -115,7 +128,7 @@ fn pages_of_the_past_have_each_key_once() {
         query.limit = model.pick(&[0, 90]);
         let mut rows = Vec::new();
         loop {
-            let page = pages::past(&model.store, revision, &query).unwrap();
+            let page = pages::past(&model.store, revision, &query, &charge(0)).unwrap();
             rows.extend(page.items.into_iter().map(Row::from));
             query.after = page.after;
             if query.after.is_none() {
@@ -124,7 +137,7 @@ fn pages_of_the_past_have_each_key_once() {
         }
         assert_eq!(rows, model.rows(&range, revision));
         let dropped = model.store.oldest_revision() - 1;
-        assert!(pages::past(&model.store, dropped, &query).is_err());
+        assert!(pages::past(&model.store, dropped, &query, &charge(0)).is_err());
     });
 }
 
@@ -136,7 +149,7 @@ fn pages_of_a_key_have_its_kept_changes_and_the_newest_first() {
         expected.retain(|change| change.revision <= newest);
         let (mut found, mut rest) = (Vec::new(), Some(newest));
         while let Some(newest) = rest {
-            let page = pages::history(&model.store, &key, newest, 2, &mut charge(0));
+            let page = pages::history(&model.store, &key, newest, 2, &charge(0));
             found.extend(
                 page.changes
                     .into_iter()
@@ -161,12 +174,15 @@ fn watch_in_pages(
 ) -> Option<Vec<Change>> {
     let mut query = WatchQuery::new(range.clone(), Position::at(from));
     query.want_previous = true;
+    let account = Arc::<Account>::default();
+    account.tick(2_000_000, 0);
+    let little_room = account.own().charge(Kind::Answer, 0);
     let mut all = Vec::new();
     while query.from.revision <= model.store.revision() {
         let page = pages::changes(
             &model.store,
             &query,
-            30_000,
+            &little_room,
             false,
             proofs,
             &mut Work::default(),
@@ -313,7 +329,7 @@ fn watcher_of_a_few_keys_does_not_walk_through_a_large_revision() {
     let page = pages::changes(
         &model.store,
         &query,
-        usize::MAX,
+        &charge(0),
         true,
         &mut Proofs::default(),
         &mut work,
@@ -322,10 +338,32 @@ fn watcher_of_a_few_keys_does_not_walk_through_a_large_revision() {
 }
 
 #[test]
+fn page_of_a_quiet_range_does_not_walk_through_the_changes_of_others() {
+    let mut model = Model::new(0);
+    let from = Position::at(model.store.revision() + 1);
+    for _ in 0..40 {
+        model.fill("busy", 0..200);
+        model.fill("quiet", 0..1);
+    }
+    let query = WatchQuery::new(KeyRange::Prefix("quiet".into()), from);
+    let (mut proofs, mut work) = (Proofs::default(), Work::default());
+    let page = pages::changes(
+        &model.store,
+        &query,
+        &charge(0),
+        true,
+        &mut proofs,
+        &mut work,
+    );
+    assert_eq!(page.unwrap().changes.len(), 40);
+    assert!(work.visits < 2_000, "{work:?}");
+}
+
+#[test]
 fn first_page_of_a_descending_list_costs_only_its_keys() {
     let mut model = Model::new(0);
     model.fill("a", 0..5_000);
-    let mut list = List::of(
+    let mut list = whole_list(
         selection(&model, &KeyRange::All, model.store.revision()),
         5_000,
     );

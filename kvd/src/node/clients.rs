@@ -9,7 +9,7 @@ mod stream;
 pub(super) mod unix_socket;
 mod upload;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -59,7 +59,9 @@ pub(crate) struct Reply {
 impl Reply {
     /// Whether the client has many unread answers.
     pub(super) fn is_slow(&self) -> bool {
-        self.outlet.as_ref().is_some_and(Outlet::is_slow)
+        self.outlet
+            .as_ref()
+            .is_some_and(|outlet| outlet.holder.is_behind())
     }
 
     /// Waits for room to build a large answer. `None` if the client has disconnected.
@@ -85,8 +87,6 @@ pub(super) struct Clients {
     outlets: HashMap<ClientId, Outlet>,
     /// Those who wait for a view.
     viewers: HashMap<ClientId, ViewReply>,
-    /// The clients that were reported as slow.
-    slow: BTreeSet<ClientId>,
     writers: JoinSet<()>,
     ids: ClientIds,
     pub(super) audit: Arc<Audit>,
@@ -173,31 +173,23 @@ impl Clients {
         });
     }
 
-    /// Shows a request to the audit trail, which may change its id.
-    pub(super) fn begin(&self, client: ClientId, frame: &mut RequestFrame) {
-        if let Some(audited) = self.outlets.get(&client).and_then(|it| it.audited.as_ref()) {
+    /// Shows a request to the audit trail, which may change its id. Returns the holder of its client.
+    pub(super) fn begin(&self, client: ClientId, frame: &mut RequestFrame) -> Option<&Arc<Holder>> {
+        let outlet = self.outlets.get(&client)?;
+        if let Some(audited) = &outlet.audited {
             audited.begin(frame);
         }
+        Some(&outlet.holder)
     }
 
-    /// Hands an answer to the client's writer. It is dropped if the client has disconnected. Returns
-    /// whether the client has just become slow.
-    pub(super) fn answer(&mut self, client: ClientId, frame: ResponseFrame) -> bool {
-        let Some(outlet) = self.outlets.get(&client) else {
-            if let Response::Refused(refusal) = frame.body {
-                self.answer_viewer(client, Err(refusal));
-            }
-            return false;
-        };
-        // The outlet stays as long as requests may come, because it has their trail.
-        outlet.send(frame) && outlet.is_slow() && self.slow.insert(client)
-    }
-
-    /// The slow clients that have caught up or gone since the last call.
-    pub(super) fn take_caught_up(&mut self) -> Vec<ClientId> {
-        let has_caught_up =
-            |client: &ClientId| !self.outlets.get(client).is_some_and(Outlet::is_slow);
-        self.slow.extract_if(.., has_caught_up).collect()
+    /// Hands an answer to the client's writer. It is dropped if the client has disconnected.
+    pub(super) fn answer(&mut self, client: ClientId, frame: ResponseFrame) {
+        if let Some(outlet) = self.outlets.get(&client) {
+            // The outlet stays as long as requests may come, because it has their trail.
+            outlet.send(frame);
+        } else if let Response::Refused(refusal) = frame.body {
+            self.answer_viewer(client, Err(refusal));
+        }
     }
 
     pub(super) fn reply(&self, client: ClientId, id: u64) -> Reply {

@@ -12,6 +12,7 @@ mod tick;
 mod ticker;
 mod turn;
 
+use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -204,6 +205,7 @@ impl EventLoop {
     async fn serve(&mut self, inputs: &mut Inputs) -> Result<End, Failure> {
         let mut ticker = Ticker::new(Instant::now().into());
         loop {
+            let has_more = self.shared.driver.has_more();
             let woken = tokio::select! {
                 biased;
                 Some(report) = self.queues.reports.recv() => Woken::Report(report),
@@ -217,7 +219,8 @@ impl EventLoop {
                 Some(event) = self.queues.inbox.recv() => Woken::Event(event),
                 () = sleep_until(self.commits.due()) => Woken::More,
                 // Gives the connections a turn before the driver goes on.
-                () = tokio::task::yield_now(), if self.shared.driver.has_more() => Woken::More,
+                () = tokio::task::yield_now(), if has_more => Woken::More,
+                () = poll_fn(|context| self.shared.driver.poll_answers(context)), if !has_more => Woken::More,
             };
             let begun = Instant::now();
             self.shared.tell_time();

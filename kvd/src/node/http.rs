@@ -55,8 +55,8 @@ use kvd_api::health::{Health, assess};
 use kvd_api::protocol::{Consistency, ReadSource, Refusal, Request, Response};
 use kvd_api::rights::Denials;
 use kvd_api::status::NodeStatus;
-use kvd_core::driver::answer_bytes;
 use kvd_etcd::Phase;
+use kvd_read::answer_bytes;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 

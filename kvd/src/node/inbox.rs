@@ -60,9 +60,8 @@ pub(super) struct Inbox {
 
 impl Inbox {
     /// A queue with room for this many events.
-    pub(super) fn new(room: usize) -> (Inbox, mpsc::Receiver<Queued>) {
+    pub(super) fn new(room: usize, account: Arc<Account>) -> (Inbox, mpsc::Receiver<Queued>) {
         let (sender, receiver) = mpsc::channel(room);
-        let account = Arc::default();
         (Inbox { sender, account }, receiver)
     }
 

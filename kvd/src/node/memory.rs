@@ -153,8 +153,7 @@ impl Memory {
             building_bytes: account.building_bytes() as u64,
             turnover: driver.turnover(),
             has_views: has_views(driver, account),
-            has_waiting_answers: account.needs_room()
-                || account.room(Kind::Answer) == 0 && driver.needs_room(),
+            has_waiting_answers: account.needs_room(),
             is_saving: driver.is_writing_snapshot(),
             is_vacant: driver.is_vacant(),
         }
@@ -186,17 +185,6 @@ impl Memory {
                 Action::Repack => driver.step(Note::Repack.into()),
             }
         }
-    }
-
-    /// Tells the driver what its next answers may take. They grow when they are encoded, so one turn
-    /// gets only a part.
-    pub(super) fn grant_room(&self, driver: &mut Driver) {
-        let room = self
-            .account
-            .room_beside_queue()
-            .min((self.found.budget.0 / 64) as usize);
-        driver.step(Note::AnswerRoom(room).into());
-        self.account.set_turnover(driver.turnover());
     }
 
     /// Checks that the node can go on with its data.

@@ -1,21 +1,16 @@
-//! The queue of answers from the loop to one client. It tells whether the client reads slowly.
+//! The queue of answers from the loop to one client.
 
 use std::sync::Arc;
 
-use kvd_account::{ALLOWANCE_BYTES, Charge, Holder, Kind};
+use kvd_account::{Charge, Holder, Kind};
 use kvd_api::protocol::{Response, ResponseFrame};
+use kvd_read::answer_bytes;
 use tokio::sync::mpsc;
-
-use kvd_core::driver::answer_bytes;
 
 use super::audit::requests::Audited;
 
 /// A batch of answers ends when it has this many bytes.
 pub(super) const BATCH_BYTES: usize = 128 << 10;
-
-/// A client is slow while more bytes of answers than this wait for it. The driver builds no further
-/// answers to its reads and watches.
-pub(super) const SLOW_BYTES: usize = 4 << 20;
 
 /// The memory of a request in the queues of a node, beside its bytes.
 pub(super) const REQUEST_BYTES: usize = 768;
@@ -27,7 +22,7 @@ type Waiting = (ResponseFrame, Option<Charge>);
 #[derive(Clone, Debug)]
 pub(super) struct Outlet {
     sender: mpsc::UnboundedSender<Waiting>,
-    holder: Arc<Holder>,
+    pub(super) holder: Arc<Holder>,
     /// How many times larger an answer can become when it is encoded.
     growth: usize,
     /// `None` for parts of the node, and for the etcd API, which writes its own trail.
@@ -77,13 +72,6 @@ impl Outlet {
 
     pub(super) fn downgrade(&self) -> WeakOutlet {
         WeakOutlet(self.sender.downgrade())
-    }
-
-    /// While the account has no room, a few unread answers make a client slow.
-    pub(super) fn is_slow(&self) -> bool {
-        let unread = self.holder.held(Kind::Answer);
-        unread > SLOW_BYTES
-            || unread > ALLOWANCE_BYTES / 8 && !self.holder.may_take(Kind::Answer, SLOW_BYTES)
     }
 }
 

@@ -10,10 +10,11 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
+use kvd_api::codec::encoded_len;
 use kvd_api::protocol::{Refusal, Response};
 use raft_core::{LogIndex, NodeId};
 
-use kvd_core::driver::{TICK_MS, answer_bytes};
+use kvd_core::driver::TICK_MS;
 use kvd_core::peers::wire::peer::PeerMessage;
 
 use crate::config::Budget;
@@ -60,8 +61,7 @@ impl Replies {
         let PeerMessage::ForwardReply { response, .. } = message else {
             return false;
         };
-        message.is_urgent()
-            || self.behind.contains(&to) && answer_bytes(response) <= SHORT_BYTES_MAX
+        message.is_urgent() || self.behind.contains(&to) && encoded_len(response) <= SHORT_BYTES_MAX
     }
 
     /// Takes a message that is to be sent, and returns it unless it waits. `queued` gives the bytes

@@ -2,6 +2,7 @@
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
+use std::time::Instant;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -10,8 +11,9 @@ use kvd_etcd_proto::{
     HashKvRequest, HashKvResponse, Method, RangeRequest, RequestOp, SortOrder, SortTarget,
     TxnRequest, TxnResponse,
 };
-use kvd_tests::HttpConnection;
-use kvd_tests::etcd_calls::{delete, fill, prefixed, put, put_of, range};
+
+use kvd_tests::etcd_calls::{delete, fill, grant, prefixed, put, put_of, range};
+use kvd_tests::{Cluster, EtcdAccess, HttpConnection};
 
 use super::Server;
 use super::watches::{prefix, watch};
@@ -242,4 +244,30 @@ pub(super) async fn history(server: &mut Server<'_>) {
         assert_eq!(found, versions);
     };
     server.measure("http-history", 1, read).await;
+}
+
+/// Prints the time of `kvctl export` for three keys, beside few leases and beside many.
+pub(super) async fn export(scale: usize) {
+    const ROUNDS: u32 = 20;
+    let builder = Cluster::builder()
+        .as_shipped()
+        .nodes(1)
+        .etcd(EtcdAccess::Plain);
+    let cluster = builder.build();
+    let client = cluster.etcd_client(0);
+    fill(&client, "k/", 3, VALUE).await;
+    let mut leases = 0;
+    for wanted in [1_000, 100_000 * scale] {
+        while leases < wanted {
+            leases += join_all((0..1_000).map(|_| grant(&client))).await.len();
+        }
+        let began = Instant::now();
+        for _ in 0..ROUNDS {
+            cluster.kvctl(&["export", "k/"]).ok();
+        }
+        println!(
+            "export beside {leases} leases: {:.2?}",
+            began.elapsed() / ROUNDS
+        );
+    }
 }

@@ -14,8 +14,8 @@ use kvd_tests::{
     Cluster, EtcdAccess, RealEtcd, bench_arguments, etcd_client, machine_facts, open_runtime,
 };
 
-const GROUPS: [&str; 9] = [
-    "delete", "revoke", "ranges", "past", "deleted", "newer", "sort", "history", "resume",
+const GROUPS: [&str; 10] = [
+    "delete", "revoke", "ranges", "past", "deleted", "newer", "sort", "history", "resume", "export",
 ];
 
 /// A server, and what it has needed for each job.
@@ -86,10 +86,10 @@ fn main() {
     print!("{}", machine_facts());
     println!("| row | kvd, ms | etcd, ms | kvd / etcd |\n|---|---|---|---|");
     for group in groups {
-        if group == "resume" {
-            open_runtime().block_on(watches::resume(scale));
-        } else {
-            open_runtime().block_on(compare(group, scale));
+        match group {
+            "resume" => open_runtime().block_on(watches::resume(scale)),
+            "export" => open_runtime().block_on(lists::export(scale)),
+            _ => open_runtime().block_on(compare(group, scale)),
         }
     }
 }

@@ -54,8 +54,7 @@ impl Applying {
 impl Driver {
     /// Whether work remains that no input will trigger. If so, call [`Driver::run_turn`] soon.
     pub fn has_more(&self) -> bool {
-        let has_answers =
-            self.reads.has_more(&self.replica) || self.watches.has_more(&self.replica);
+        let has_answers = self.reads.due.has_more() || self.watches.due.has_more();
         let has_entries =
             !self.applying.waiting.is_empty() && self.may_apply() && !self.replica.helper.is_busy();
         self.applying.unreported.is_some() || has_entries || has_answers && !self.halted

@@ -144,10 +144,6 @@ pub enum Note {
     /// Whether a member's address is beyond loopback. If nobody has decided about plain HTTP, this
     /// node then closes it as the leader, once all members know version 10.
     BeyondLoopback(bool),
-    /// The client has many answers that it has not read. Its reads and watches wait meanwhile.
-    ClientSlow(ClientId),
-    /// A slow client has read its answers.
-    ClientCaughtUp(ClientId),
     /// The members that the admission of peers keeps out, for `status`, `health` and refusals.
     Outsiders(Outsiders),
     /// This peer runs on another data directory than the member. All promises of its process are
@@ -204,8 +200,6 @@ pub enum Note {
     },
     /// A measurement of the memory in use.
     Usage(super::Usage),
-    /// The bytes of answers that the next turn may build. Without room only small ones are built.
-    AnswerRoom(usize),
     /// The node has closed its ports, and is about to stop.
     #[doc(hidden)]
     Leaving,
@@ -219,8 +213,6 @@ pub enum Note {
     LastBudget(NodeId, u64),
     /// The state is too large for this node, which is about to stop. It applies nothing more.
     Outgrown,
-    /// The number of watchers that other parts of the node serve. They count against the limit.
-    OtherWatchers(usize),
     /// The most bytes that the log has room for between two snapshots. Without this note, a large
     /// state is written as often as a small one.
     LogBytesBetweenSnapshots(u64),

@@ -343,14 +343,4 @@ impl Driver {
     pub fn has_views(&self) -> bool {
         self.snapshots.is_writing() || !self.reads.views.is_empty()
     }
-
-    /// Whether large answers wait for [room](super::Note::AnswerRoom).
-    pub fn needs_room(&self) -> bool {
-        self.reads.needs_room() || self.watches.needs_room()
-    }
-
-    /// The watchers that wait for changes.
-    pub fn watcher_count(&self) -> usize {
-        self.watches.count()
-    }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use kvd_account::Charge;
 use kvd_api::protocol::{MemberAddress, ResponseFrame};
 use kvd_store::store::{ApplyRefusal, Store};
 use kvd_store::view::View;
@@ -43,6 +44,8 @@ pub enum Output {
         client: ClientId,
         /// The answer.
         frame: ResponseFrame,
+        /// For a read or a watch: the memory of the answer, until the caller has charged it.
+        charge: Option<Charge>,
     },
     /// The answer to [`Input::View`].
     View {

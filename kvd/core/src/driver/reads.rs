@@ -8,28 +8,27 @@
 
 mod awaited;
 pub(super) mod backups;
-pub(super) mod paced;
 pub(super) mod requester;
 pub(super) mod views;
 pub(super) mod wanted;
 
 use std::collections::BTreeMap;
 
+use kvd_account::Charge;
 use kvd_api::cause::Limit;
 use kvd_api::command::RangeQuery;
 use kvd_api::protocol::{Consistency, Refusal, Response};
+use kvd_read::Backlog;
 use kvd_read::pages::{self, PastPage};
 use kvd_store::history::NotKept;
 use kvd_store::store::Store;
 use raft_core::{LogIndex, ReadId, ReadState, Storage as _};
 
 use self::backups::BackupOrder;
-use self::paced::{Paced, answer_bytes};
 use self::requester::Requester;
 use self::views::Views;
 use self::wanted::{KeyLeases, Wanted};
 use super::history;
-use super::memory::Budgets;
 use super::replica::Replica;
 use super::time::{Tick, Uptime};
 use super::{ClientId, leases};
@@ -50,12 +49,18 @@ struct Read {
 
 /// A read that the store can answer.
 #[derive(Debug)]
-struct Due {
+pub(super) struct Due {
     by: Requester,
     wanted: Wanted,
     is_local: bool,
     /// When it gives up its wait for memory.
     deadline: Uptime,
+}
+
+impl AsMut<Charge> for Due {
+    fn as_mut(&mut self) -> &mut Charge {
+        &mut self.by.charge
+    }
 }
 
 impl Read {
@@ -77,7 +82,7 @@ pub(super) struct Reads {
     confirmed: BTreeMap<LogIndex, Vec<Read>>,
     /// Confirmed, and waiting for a state machine.
     parked: Vec<Read>,
-    due: Paced<Due>,
+    pub(super) due: Backlog<Due>,
     /// The id of the last round. Id 0 belongs to the watches.
     last: u64,
     count: usize,
@@ -133,15 +138,6 @@ impl Reads {
         self.count == 0
     }
 
-    /// Whether the next turn has reads to answer.
-    pub(super) fn has_more(&self, replica: &Replica) -> bool {
-        self.due.has_more(&replica.readers)
-    }
-
-    pub(super) fn needs_room(&self) -> bool {
-        self.due.needs_room()
-    }
-
     pub(super) fn forget_client(&mut self, client: ClientId) {
         let mut gone = 0;
         let mut forget = |reads: &mut Vec<Read>| {
@@ -155,7 +151,7 @@ impl Reads {
         self.confirmed.values_mut().for_each(forget);
         self.count -= gone;
         self.backups.retain(|order| order.client != client);
-        self.due.forget(client);
+        self.due.forget(client.0);
         self.views.forget(client);
     }
 }
@@ -218,7 +214,7 @@ impl Reads {
     }
 
     fn answer_or_queue(&mut self, read: Due, replica: &mut Replica) {
-        if let Some(read) = self.due.admit(read.by.client, read, &replica.readers) {
+        if let Some(read) = self.due.admit(read.by.client.0, read) {
             self.answer_from_store(read, replica);
         }
     }
@@ -237,10 +233,6 @@ impl Reads {
             Wanted::FirstPage(query, leases) => self
                 .views
                 .first_page(client, query, *leases, local, replica),
-            // The last page ends its view, so it cannot be built twice.
-            Wanted::NextPage(..) if replica.readers.room == 0 => {
-                return self.due.push_large(client, read);
-            }
             Wanted::NextPage(query, leases) => {
                 self.views.next_page(client, query, *leases, replica)
             }
@@ -270,15 +262,21 @@ impl Reads {
             Wanted::OwnRights => Response::OwnRights(Box::new(replica.store.rights().of(who))),
             Wanted::Everything => return self.begin_backup(client, id, replica),
             Wanted::View => return read.by.hand_view(replica),
-            Wanted::Past(revision, query, leases) => past(*revision, query, *leases, replica),
+            Wanted::Past(revision, query, leases) => {
+                past(*revision, query, *leases, &read.by.charge, replica)
+            }
             Wanted::Leases { after, limit } => leases::list(who, *after, *limit, replica),
         };
-        let bytes = answer_bytes(&response);
-        self.due.spend(bytes + read.wanted.search_bytes());
-        if !replica.readers.take_room(bytes) {
-            return self.due.push_large(client, read);
+        // A page that waits for room is read again, so its view stays until then.
+        let is_last_page = matches!(read.wanted, Wanted::NextPage(..)) && views::is_last(&response);
+        self.due.spend(read.wanted.search_bytes());
+        let Some((read, answer)) = self.due.count(client.0, read, response) else {
+            return;
+        };
+        if is_last_page {
+            self.views.forget(client);
         }
-        read.by.answer(response, replica);
+        read.by.answer(answer, replica);
     }
 
     /// Starts one read-index round for all waiting reads.
@@ -324,15 +322,12 @@ impl Reads {
                 self.answer_or_queue(read.into_due(false), replica);
             }
         }
-        self.due.begin_portion();
-        while let Some(read) = self.due.next_large(&replica.readers) {
+        // New requests and queued ones get separate portions, so that neither starves the other.
+        self.due.begin_portion(&replica.account);
+        while let Some(read) = self.due.pop() {
             self.answer_from_store(read, replica);
         }
-        self.due.begin_portion();
-        while let Some(read) = self.due.next(&replica.readers) {
-            self.answer_from_store(read, replica);
-        }
-        self.due.begin_portion();
+        self.due.begin_portion(&replica.account);
     }
 
     /// Refuses all open reads, because this node must not answer from its state. The refusal gives
@@ -344,7 +339,7 @@ impl Reads {
         open.extend(std::mem::take(&mut self.confirmed).into_values().flatten());
         open.append(&mut self.parked);
         self.count -= open.len();
-        let due = self.due.take_all().map(|read| read.by);
+        let due = self.due.take_all().into_iter().map(|read| read.by);
         for by in open.into_iter().map(|read| read.by).chain(due) {
             let refusal = replica.elsewhere(why.to_owned());
             by.refuse(refusal, replica);
@@ -376,9 +371,7 @@ impl Reads {
             has_timeout && read.deadline <= now
         };
         for read in self.due.take_large_if(is_late) {
-            let budget = Budgets::of(replica).own();
-            read.by
-                .refuse(Limit::AnswerMemory.overloaded(budget.0), replica);
+            read.by.refuse(replica.account.no_room_to_answer(), replica);
         }
         if self.count == 0 {
             return;
@@ -432,11 +425,17 @@ fn page(store: &Store, query: &RangeQuery, leases: KeyLeases, local: bool) -> Re
     }
 }
 
-fn past(revision: u64, query: &RangeQuery, leases: KeyLeases, replica: &Replica) -> Response {
+fn past(
+    revision: u64,
+    query: &RangeQuery,
+    leases: KeyLeases,
+    charge: &Charge,
+    replica: &Replica,
+) -> Response {
     if let Some(refusal) = history::without_history(replica) {
         return Response::Refused(refusal);
     }
-    match pages::past(&replica.store, revision, query) {
+    match pages::past(&replica.store, revision, query, charge) {
         Ok(PastPage { items, after, .. }) if leases == KeyLeases::Hidden => {
             Response::Past { items, after }
         }

@@ -2,7 +2,9 @@
 //! links, the options, the log's space, and the effects of this turn.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
+use kvd_account::Account;
 use kvd_api::auth::{Principal, Role as ClientRole};
 use kvd_api::cause::no_such_member;
 use kvd_api::command::{Command, command_crc};
@@ -20,7 +22,6 @@ use super::applying::heavy::Helper;
 use super::members::voters::Laggards;
 use super::memory::Memory;
 use super::patience::Patience;
-use super::reads::paced::Readers;
 use super::shutdown::Stopping;
 use super::space::{ENTRY_OVERHEAD_BYTES, LogSpace};
 use super::time::{Tick, Time};
@@ -76,7 +77,7 @@ pub(crate) struct Replica {
     pub(super) role: Role,
     pub(super) term: Term,
     pub(super) time: Time,
-    pub(super) readers: Readers,
+    pub(super) account: Arc<Account>,
     pub(super) patience: BTreeMap<ClientId, Patience>,
     /// Peers with a link.
     pub(super) links: BTreeSet<NodeId>,
@@ -134,7 +135,7 @@ impl Replica {
             role: node.role(),
             term: node.term(),
             time: Time::default(),
-            readers: Readers::default(),
+            account: Arc::default(),
             patience: BTreeMap::new(),
             links: BTreeSet::new(),
             versions: Versions::default(),
@@ -198,7 +199,11 @@ impl Replica {
 impl Replica {
     pub(super) fn answer(&mut self, client: ClientId, id: u64, body: Response) {
         let frame = ResponseFrame { id, body };
-        self.effects.push(Output::Answer { client, frame });
+        self.effects.push(Output::Answer {
+            client,
+            frame,
+            charge: None,
+        });
     }
 
     pub(super) fn refuse(&mut self, client: ClientId, id: u64, refusal: Refusal) {

@@ -4,6 +4,7 @@ mod rights;
 
 use std::sync::Arc;
 
+use kvd_account::{Holder, Kind};
 use kvd_api::auth::{Operation, Principal, Role};
 use kvd_api::control::NodeOrder;
 use kvd_api::protocol::{
@@ -107,6 +108,7 @@ impl Driver {
             id: 0,
             principal: Principal::new(Role::Internal, "").into(),
             operation: Operation::Read,
+            charge: self.replica.account.own().charge(Kind::Answer, 0),
         };
         let lack = self.lack(needs);
         let replica = &mut self.replica;
@@ -138,6 +140,7 @@ impl Driver {
         client: ClientId,
         principal: Arc<Principal>,
         frame: RequestFrame,
+        holder: Option<&Arc<Holder>>,
     ) {
         let RequestFrame { id, body } = frame;
         let row = body.row();
@@ -145,11 +148,15 @@ impl Driver {
             return self.replica.refuse(client, id, refusal);
         }
         let operation = row.access.operation;
-        let requester = |principal| Requester {
+        let requester = |principal, replica: &Replica| Requester {
             client,
             id,
             principal,
             operation,
+            charge: match holder {
+                Some(holder) => holder.charge(Kind::Answer, 0),
+                None => replica.account.own().charge(Kind::Answer, 0),
+            },
         };
         let origin = Origin::Client { client, id };
         let catches_up = operation == Operation::BackUp && self.should_catch_up_for(&principal);
@@ -191,16 +198,16 @@ impl Driver {
                 timeout_ms,
             } if catches_up => {
                 self.reads
-                    .take_fresh_backup(requester(principal), timeout_ms, replica);
+                    .take_fresh_backup(requester(principal, replica), timeout_ms, replica);
             }
             Request::BackupOn => self.reads.continue_backup(client, id),
             Request::Watch { query, timeout_ms } => {
-                let by = requester(principal);
+                let by = requester(principal, replica);
                 self.watches
                     .take(by, query, Authors::Hidden, timeout_ms, replica);
             }
             Request::WatchAuthors { query, timeout_ms } => {
-                let by = requester(principal);
+                let by = requester(principal, replica);
                 self.watches
                     .take(by, query, Authors::Shown, timeout_ms, replica);
             }
@@ -277,9 +284,12 @@ impl Driver {
                 self.members.take_request(asked, replica);
             }
             Request::RelayMemberChange { change, timeout_ms } => {
-                self.members
-                    .relays
-                    .send(requester(principal), change, timeout_ms, replica);
+                self.members.relays.send(
+                    requester(principal, replica),
+                    change,
+                    timeout_ms,
+                    replica,
+                );
             }
             Request::FindMembers { members } => {
                 let response = self.members.suggest(members, replica);
@@ -310,7 +320,7 @@ impl Driver {
             }
             other => match Wanted::of(other) {
                 Some((wanted, consistency, timeout_ms)) => {
-                    let by = requester(principal);
+                    let by = requester(principal, replica);
                     self.reads
                         .take(by, consistency, wanted, timeout_ms, replica);
                 }

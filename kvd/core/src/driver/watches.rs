@@ -5,30 +5,28 @@
 //!
 //! After each turn, the changed keys are looked up among the waiting requests. Only the matching
 //! requests read the history, from the first revision of the turn on, and [a portion at a
-//! time](super::reads::paced).
+//! time](Backlog).
 
 mod progress;
 mod views;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kvd_account::{Charge, WatcherSlot};
 use kvd_api::access::Access;
-use kvd_api::cause::Limit;
 use kvd_api::command::{KeyRange, RangeQuery};
 use kvd_api::history::{Changes, Position, WatchQuery};
 use kvd_api::limits::{self, CommandLimits};
 use kvd_api::protocol::{Refusal, Response};
-use kvd_api::quota::{Claim, Quotas};
 use kvd_api::span::Span;
 use kvd_read::pages::{self, Work};
-use kvd_read::{Proofs, WatchIndex};
+use kvd_read::{Backlog, Proofs, WatchIndex};
 use raft_core::{ReadId, ReadState};
 
 use self::progress::Progress;
 use self::views::AwaitedViews;
 use super::ClientId;
 use super::history;
-use super::reads::paced::{Paced, SMALL_ANSWER_BYTES, answer_bytes};
 use super::reads::requester::Requester;
 use super::replica::Replica;
 use super::time::{Tick, Uptime};
@@ -55,7 +53,7 @@ pub(super) enum Authors {
 }
 
 #[derive(Debug)]
-struct Waiting {
+pub(super) struct Waiting {
     by: Requester,
     query: WatchQuery,
     authors: Authors,
@@ -64,7 +62,14 @@ struct Waiting {
     /// The history had its position when it arrived.
     has_begun: bool,
     deadline: Uptime,
-    claim: Claim,
+    /// It has one from its first wait on.
+    slot: Option<WatcherSlot>,
+}
+
+impl AsMut<Charge> for Waiting {
+    fn as_mut(&mut self) -> &mut Charge {
+        &mut self.by.charge
+    }
 }
 
 impl Waiting {
@@ -74,6 +79,14 @@ impl Waiting {
 
     fn authorize(&self, replica: &Replica) -> Result<(), Refusal> {
         self.by.authorize(Some(&self.query.range), replica)
+    }
+
+    fn take_slot(&mut self, replica: &Replica) -> Result<(), Refusal> {
+        if self.slot.is_none() {
+            let who = self.by.principal.borrowed();
+            self.slot = Some(replica.account.add_watcher(who, replica.watchers_max)?);
+        }
+        Ok(())
     }
 
     fn response(&self, changes: Changes, replica: &Replica) -> Response {
@@ -96,7 +109,7 @@ pub(super) struct Watches {
     index: WatchIndex,
     proofs: Proofs,
     /// Requests that are new or match a change, and have not read the history yet.
-    due: Paced<Waiting>,
+    pub(super) due: Backlog<Waiting>,
     last: WaitId,
     /// All changes up to this revision were compared with all requests.
     seen: u64,
@@ -108,9 +121,6 @@ pub(super) struct Watches {
     led_at: Tick,
     progress: Progress,
     views: AwaitedViews,
-    /// The watchers that other parts of the node serve.
-    pub(super) others: usize,
-    quotas: Quotas,
 }
 
 impl Watches {
@@ -137,10 +147,10 @@ impl Watches {
             query,
             authors,
             deadline: replica.deadline(timeout_ms),
-            claim: Claim::default(),
+            slot: None,
         };
         self.wake(replica);
-        if let Some(request) = self.due.admit(request.by.client, request, &replica.readers) {
+        if let Some(request) = self.due.admit(request.by.client.0, request) {
             self.look(request, replica);
         }
     }
@@ -177,31 +187,18 @@ impl Watches {
         let response = match found {
             Ok(changes) if is_news(&changes) => request.response(changes, replica),
             Err(refusal) => Response::Refused(refusal),
-            Ok(changes) => match self.find_place(&mut request, replica.watchers_max) {
+            Ok(changes) => match request.take_slot(replica) {
                 Ok(()) => {
                     (request.query.from, request.has_begun) = (changes.next, true);
+                    request.by.charge.resize(0);
                     return self.add(request);
                 }
                 Err(refusal) => Response::Refused(refusal),
             },
         };
-        let bytes = answer_bytes(&response);
-        self.due.spend(bytes);
-        if !replica.readers.take_room(bytes) {
-            return self.due.push_large(request.by.client, request);
+        if let Some((request, answer)) = self.due.count(request.by.client.0, request, response) {
+            request.by.answer(answer, replica);
         }
-        request.by.answer(response, replica);
-    }
-
-    fn find_place(&mut self, request: &mut Waiting, limit: usize) -> Result<(), Refusal> {
-        let free = limit.saturating_sub(self.count() + self.others);
-        if free == 0 {
-            return Err(Limit::Watchers.overloaded(limit as u64));
-        }
-        let who = request.by.principal.borrowed();
-        let claim = self.quotas.take(who, free, limit);
-        request.claim = claim.map_err(|held| Limit::Watchers.overloaded_by(who.user(), held))?;
-        Ok(())
     }
 
     /// Why this node may receive no more changes.
@@ -225,15 +222,11 @@ impl Watches {
         self.views.answer_reached(replica);
         self.end_without_right(replica);
         self.wake(replica);
-        self.due.begin_portion();
-        while let Some(request) = self.due.next_large(&replica.readers) {
+        self.due.begin_portion(&replica.account);
+        while let Some(request) = self.due.pop() {
             self.look(request, replica);
         }
-        self.due.begin_portion();
-        while let Some(request) = self.due.next(&replica.readers) {
-            self.look(request, replica);
-        }
-        self.due.begin_portion();
+        self.due.begin_portion(&replica.account);
     }
 
     /// Refuses the waiting requests whose right has ended.
@@ -251,13 +244,8 @@ impl Watches {
         let ended: Vec<WaitId> = ended.map(|(wait, _)| *wait).collect();
         for wait in ended {
             let request = self.remove(wait);
-            self.due.push(request.by.client, request);
+            self.due.push(request.by.client.0, request);
         }
-    }
-
-    /// Whether the next turn has requests to answer.
-    pub(super) fn has_more(&self, replica: &Replica) -> bool {
-        self.due.has_more(&replica.readers)
     }
 
     /// Queues the requests that match the new revisions of the store.
@@ -273,7 +261,7 @@ impl Watches {
             let mut request = self.remove(wait);
             // Earlier revisions had nothing for this request, and may have been dropped since.
             request.query.from = request.query.from.max(Position::at(seen + 1));
-            self.due.push(request.by.client, request);
+            self.due.push(request.by.client.0, request);
         }
     }
 
@@ -293,16 +281,8 @@ impl Watches {
         waiting
     }
 
-    pub(super) fn count(&self) -> usize {
-        self.waiting.len()
-    }
-
-    pub(super) fn needs_room(&self) -> bool {
-        self.due.needs_room()
-    }
-
     pub(super) fn forget_client(&mut self, client: ClientId) {
-        self.due.forget(client);
+        self.due.forget(client.0);
         let waits = self.by_client.range((client, 0)..=(client, WaitId::MAX));
         let waits: Vec<WaitId> = waits.map(|(_, wait)| *wait).collect();
         for wait in waits {
@@ -355,14 +335,19 @@ impl Watches {
             next: query.from.max(Position::at(self.seen + 1)),
             revision: replica.store.revision(),
         });
-        by.answer(response, replica);
+        replica.answer(by.client, by.id, response);
     }
 
     /// Refuses all requests, because this node must not answer from its state.
     pub(super) fn give_up(&mut self, why: &str, replica: &mut Replica) {
         let waits: Vec<WaitId> = self.waiting.keys().copied().collect();
         let waiting: Vec<Waiting> = waits.into_iter().map(|wait| self.remove(wait)).collect();
-        let watchers = self.due.take_all().chain(waiting).map(|it| it.by);
+        let watchers = self
+            .due
+            .take_all()
+            .into_iter()
+            .chain(waiting)
+            .map(|it| it.by);
         for by in watchers.chain(self.views.take_all()) {
             let refusal = replica.elsewhere(why.to_owned());
             by.refuse(refusal, replica);
@@ -400,12 +385,10 @@ fn changes(
     if let Some(refusal) = history::without_history(replica) {
         return Err(refusal);
     }
-    // With little memory, many watchers get short answers instead of waiting for each other.
-    let bytes = (replica.readers.room / 16).max(SMALL_ANSWER_BYTES / 4);
     pages::changes(
         &replica.store,
         &request.query,
-        bytes,
+        &request.by.charge,
         request.has_begun,
         proofs,
         work,
@@ -427,7 +410,7 @@ mod tests {
     fn waiting_watch_is_refused_if_its_principal_lacks_the_right_when_it_is_answered() {
         let (mut watches, mut replica) = (Watches::default(), Replica::among(1));
         let waiting = || Waiting {
-            claim: Claim::default(),
+            slot: None,
             by: Requester::client(Operation::BackUp),
             query: WatchQuery::new(KeyRange::All, Position::at(1)),
             authors: Authors::Hidden,

@@ -2,7 +2,7 @@
 
 use kvd_core::driver::{Note, TURN_APPLY_BYTES};
 
-use crate::world::{CLIENT, World, Write, put};
+use crate::world::{World, Write, put};
 
 const VALUE_BYTES: u64 = 64 << 10;
 
@@ -36,7 +36,7 @@ fn turn_applies_its_share_and_the_rest_follows() {
         );
         last = now;
         // A note between two turns must not hide the rest.
-        world.handle(1, Note::ClientCaughtUp(CLIENT).into());
+        world.handle(1, Note::MemoryWarning(None).into());
         if !world.node(1).driver.has_more() {
             break;
         }

@@ -238,7 +238,7 @@ impl World {
             }
             Output::Log(job) => member.disk.push(job),
             Output::Fetch(fetch) => member.fetches.push(fetch),
-            Output::Answer { client, frame } => {
+            Output::Answer { client, frame, .. } => {
                 let of_view = client.0.checked_sub(VIEWERS);
                 assert!(client == CLIENT || of_view.is_some(), "{client:?}");
                 let request = self.first_answer(of_view.unwrap_or(frame.id));

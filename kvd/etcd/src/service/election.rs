@@ -2,17 +2,16 @@
 
 use kvd_api::nested::{Comparison, Field};
 use kvd_etcd_proto::{
-    CampaignRequest, CampaignResponse, Error, LeaderKey, LeaderRequest, LeaderResponse,
-    ProclaimRequest, ResignRequest,
+    CampaignRequest, CampaignResponse, Error, HeaderResponse, LeaderKey, LeaderRequest,
+    LeaderResponse, ProclaimRequest, ResignRequest,
 };
 use kvd_store::view::View;
-use prost::Message;
 use tonic::Status;
 
 use super::keys::key_value;
 use super::queue;
 use crate::call::Call;
-use crate::wire::{self, Answer, SHORT_BYTES, Sink};
+use crate::wire::{self, Answer, Sink};
 
 const KV: wire::Field = wire::Field::single(2, "kv");
 
@@ -78,8 +77,8 @@ pub(crate) async fn leader(call: &Call, request: LeaderRequest) -> Result<Answer
     let leader = queue::holder(&view, &queue, revision).await?;
     let leader = leader.ok_or(Error::ElectionNoLeader)?;
     let header = call.header(revision);
-    let head = LeaderResponse { header, kv: None };
-    call.answer_with(&head, KV, leader).await
+    call.answer_with(&HeaderResponse { header }, KV, leader)
+        .await
 }
 
 /// Sends the present leader, and then each new leader and each of its proclamations.
@@ -101,12 +100,8 @@ pub(crate) async fn observe(
         drop(view);
         if leader.is_some() && leader != told {
             let (header, kv) = (call.header(revision), leader.clone());
-            let response = LeaderResponse { header, kv };
-            let bytes = response.encoded_len();
-            if bytes > SHORT_BYTES {
-                sink.reserve(bytes).await?;
-            }
-            sink.send(call.answer(&response)).await?;
+            sink.send_long(call.encoding, LeaderResponse { header, kv })
+                .await?;
         }
         told = leader;
         let authorize = |view: &View| call.may_read(view, &queue);

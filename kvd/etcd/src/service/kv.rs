@@ -17,7 +17,7 @@ use kvd_api::etcd::EtcdChange;
 use kvd_api::nested::{Action, NestedTxn};
 use kvd_api::span::Span;
 use kvd_etcd_proto::{
-    CompactionRequest, DeleteRangeRequest, Error, PutRequest, PutResponse, RangeRequest, TxnRequest,
+    CompactionRequest, DeleteRangeRequest, Error, PutRequest, RangeRequest, TxnRequest,
 };
 use kvd_store::view::View;
 use prost::Message;
@@ -45,11 +45,7 @@ pub(crate) async fn put(call: &Call, request: PutRequest) -> Result<Answer, Stat
     if request.encoded_len() <= call.shared.node.request_bytes_max()
         && let Some(revision) = plain::put(call, &request).await?
     {
-        let header = call.header(revision);
-        return Ok(call.answer(&PutResponse {
-            header,
-            prev_kv: None,
-        }));
+        return Ok(call.done(revision));
     }
     // Boxed, so that its state does not make that of a plain put large.
     Box::pin(nested_put(call, request)).await

@@ -12,8 +12,8 @@ use kvd_api::auth::Operation;
 use kvd_api::command::Command;
 use kvd_api::lease::{LEASE_TTL_MS_MAX, LeaseChange};
 use kvd_etcd_proto::{
-    Empty, Error, LeaseGrantRequest, LeaseGrantResponse, LeaseId, LeaseLeasesResponse,
-    LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
+    Empty, Error, HeaderResponse, LeaseGrantRequest, LeaseGrantResponse, LeaseId,
+    LeaseTimeToLiveHead, LeaseTimeToLiveRequest,
 };
 use kvd_store::view::View;
 use tonic::Status;
@@ -97,13 +97,12 @@ pub(crate) async fn time_to_live(
         call.authorize(&view, Access::of(Need::SeeLease(id)))?;
     }
     let times = view.store.leases().times(id, view.log_time_ms);
-    let head = LeaseTimeToLiveResponse {
+    let head = LeaseTimeToLiveHead {
         header: call.header(view.store.revision()),
         id: request.id,
         // A part of the present second is gone, even if log time does not show that yet.
         ttl: times.map_or(-1, |(_, left_ms)| seconds(left_ms.saturating_sub(1))),
         granted_ttl: times.map_or(0, |(ttl_ms, _)| seconds(ttl_ms)),
-        keys: Vec::new(),
     };
     if !request.keys {
         return Ok(call.answer(&head));
@@ -115,13 +114,11 @@ pub(crate) async fn time_to_live(
 pub(crate) async fn list(call: &Call, _: Empty) -> Result<Answer, Status> {
     let view = call.view(false).await?;
     call.authorize(&view, Access::new(Operation::Read, None))?;
-    let head = LeaseLeasesResponse {
-        header: call.header(view.store.revision()),
-        leases: Vec::new(),
-    };
+    let header = call.header(view.store.revision());
     let user = call.user.clone();
     let leases = Leases { view, user };
-    call.answer_with(&head, LEASES, leases).await
+    call.answer_with(&HeaderResponse { header }, LEASES, leases)
+        .await
 }
 
 /// Rounds down, so that no client counts on more time than it has.

@@ -17,7 +17,7 @@ use ring::digest::{Context, SHA256};
 use tonic::Status;
 
 use crate::call::{Call, RETRY_PAUSE};
-use crate::wire::{Answer, Sink};
+use crate::wire::Sink;
 use crate::{ETCD_VERSION, refusals};
 
 /// The content is filled with zeros to a multiple of this size. Its SHA-256 follows.
@@ -99,10 +99,11 @@ pub(crate) async fn snapshot(call: &Call, _: Empty, sink: &mut Sink) -> Result<(
         let remaining = estimate
             .saturating_sub(sent as u64)
             .max(SHA256.output_len() as u64);
-        sink.send(part(call, piece, remaining)).await?;
+        sink.send_long(call.encoding, part(piece, remaining))
+            .await?;
         if !more {
             let checksum = Bytes::copy_from_slice(digest.finish().as_ref());
-            return sink.send(part(call, checksum, 0)).await;
+            return sink.send_long(call.encoding, part(checksum, 0)).await;
         }
     }
 }
@@ -113,11 +114,11 @@ fn filled(last: &[u8], sent: usize) -> Bytes {
     filled.into()
 }
 
-fn part(call: &Call, blob: Bytes, remaining_bytes: u64) -> Answer {
-    call.answer(&SnapshotResponse {
+fn part(blob: Bytes, remaining_bytes: u64) -> SnapshotResponse {
+    SnapshotResponse {
         header: None,
         remaining_bytes,
         blob,
         version: ETCD_VERSION.to_owned(),
-    })
+    }
 }

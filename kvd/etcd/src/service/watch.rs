@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use kvd_account::Kind;
-use kvd_etcd_proto::{ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse};
+use kvd_etcd_proto::{ResponseHeader, WatchCreateRequest, WatchHead, WatchRequest};
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
@@ -75,13 +75,13 @@ pub(crate) async fn refuse_all(
     sink: &mut Sink,
     status: &Status,
 ) -> Result<(), Status> {
-    let refusal = WatchResponse {
+    let refusal = WatchHead {
         header: Some(ResponseHeader::default()),
         watch_id: NO_WATCHER,
         created: true,
         canceled: true,
         cancel_reason: reason(status),
-        ..WatchResponse::default()
+        ..WatchHead::default()
     };
     while let Some(request) = requests.next::<WatchRequest>().await? {
         if request.create_request.is_some() {
@@ -289,8 +289,8 @@ impl Stream<'_> {
         }
     }
 
-    fn created(&self, added: Result<i64, String>, present: u64) -> WatchResponse {
-        WatchResponse {
+    fn created(&self, added: Result<i64, String>, present: u64) -> WatchHead {
+        WatchHead {
             created: true,
             canceled: added.is_err(),
             cancel_reason: added.clone().err().unwrap_or_default(),
@@ -298,15 +298,15 @@ impl Stream<'_> {
         }
     }
 
-    fn about(&self, name: i64, revision: u64) -> WatchResponse {
-        WatchResponse {
+    fn about(&self, name: i64, revision: u64) -> WatchHead {
+        WatchHead {
             header: self.call.header(revision),
             watch_id: name,
-            ..WatchResponse::default()
+            ..WatchHead::default()
         }
     }
 
-    async fn send(&mut self, response: WatchResponse) -> Result<(), Status> {
+    async fn send(&mut self, response: WatchHead) -> Result<(), Status> {
         self.sink.queue(self.call.answer(&response)).await
     }
 }

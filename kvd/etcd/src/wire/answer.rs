@@ -1,5 +1,7 @@
 //! Answers whose long lists are not encoded yet.
 
+use kvd_account::Charge;
+use kvd_etcd_proto as proto;
 use tonic::Status;
 
 use super::list::{Content, List, Listed};
@@ -7,6 +9,20 @@ use super::{Encoding, Field, Wire};
 
 /// The largest message that clients can take.
 const MESSAGE_BYTES_MAX: usize = i32::MAX as usize;
+
+/// A message whose size depends only on its request and on the members. It needs no charge.
+pub(crate) trait Short: Wire {}
+
+macro_rules! short {
+    ($($name:ident)*) => { $(impl Short for proto::$name {})* };
+}
+
+short! {
+    Empty HeaderResponse RangeHead DeleteRangeHead TxnHead WatchHead LeaseTimeToLiveHead
+    LeaseGrantResponse LeaseKeepAliveResponse LockResponse CampaignResponse
+    AuthenticateResponse AuthStatusResponse MemberAddResponse MembersResponse
+    AlarmResponse StatusResponse HashResponse HashKvResponse HealthCheckResponse
+}
 
 /// A message, to which fields can be added. Both encodings allow fields in any order.
 pub(crate) struct Answer {
@@ -21,7 +37,18 @@ pub(crate) struct Answer {
 }
 
 impl Answer {
-    pub(crate) fn new(encoding: Encoding, message: &impl Wire) -> Answer {
+    pub(crate) fn new(encoding: Encoding, message: &impl Short) -> Answer {
+        Answer::encode(encoding, message)
+    }
+
+    /// A message of any kind, in memory that was [reserved](super::Sink::reserve).
+    pub(crate) fn charged(encoding: Encoding, message: &impl Wire, charge: &mut Charge) -> Answer {
+        let answer = Answer::encode(encoding, message);
+        charge.resize(charge.bytes().max(answer.len()));
+        answer
+    }
+
+    fn encode(encoding: Encoding, message: &impl Wire) -> Answer {
         let mut answer = Answer::empty(encoding);
         match encoding {
             Encoding::Protobuf => answer.tail = message.encode_to_vec(),

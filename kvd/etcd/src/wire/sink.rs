@@ -13,7 +13,7 @@ use tonic::Status;
 use super::answer::grpc_prefix;
 use super::body::Piece;
 use super::list::{SHORT_BYTES, Target};
-use super::{Answer, Bounds, Encoding, Out, PIECE_BYTES};
+use super::{Answer, Bounds, Encoding, Out, PIECE_BYTES, Wire};
 
 /// A message of a JSON stream waits for up to this much memory. Beyond that it stays in one piece
 /// only while there is room.
@@ -80,20 +80,36 @@ impl Sink {
     }
 
     /// Waits for the client, and for the memory to build a piece of about this size.
-    pub(crate) async fn reserve(&mut self, bytes: usize) -> Result<(), Status> {
-        if self.reserved.is_none() {
+    pub(crate) async fn reserve(&mut self, bytes: usize) -> Result<&mut Charge, Status> {
+        let mut reserved = if let Some(reserved) = self.reserved.take() {
+            reserved
+        } else {
             drop(self.pieces.reserve().await.map_err(|_| gone())?);
             // A batch must not wait for the room that only its own end can make.
-            self.reserved = Some(if self.batch.bytes() >= bytes {
+            if self.batch.bytes() >= bytes {
                 self.holder.charge(Kind::Answer, bytes)
             } else {
                 self.holder.reserve(bytes).await
-            });
-        }
-        if let Some(reserved) = &mut self.reserved {
-            reserved.resize(bytes.max(reserved.bytes()));
-        }
-        Ok(())
+            }
+        };
+        reserved.resize(bytes.max(reserved.bytes()));
+        Ok(self.reserved.insert(reserved))
+    }
+
+    /// Sends a message of a stream that may be long. Unless it is short, it waits for memory.
+    pub(crate) async fn send_long(
+        &mut self,
+        encoding: Encoding,
+        message: impl Wire,
+    ) -> Result<(), Status> {
+        let bytes = message.encoded_len();
+        let answer = if bytes > SHORT_BYTES {
+            Answer::charged(encoding, &message, self.reserve(bytes).await?)
+        } else {
+            Answer::charged(encoding, &message, &mut self.holder.charge(Kind::Answer, 0))
+        };
+        drop(message);
+        self.send(answer).await
     }
 
     /// As [`Sink::send`], but short messages share a piece. Call [`Sink::flush`] before a wait.

@@ -18,7 +18,8 @@ use crate::node::audit::Audit;
 use crate::node::audit::requests::Audited;
 use crate::node::inbox::{Inbox, Stopped};
 use crate::node::outlet::{Answers, BATCH_BYTES, Outlet};
-use kvd_core::driver::{ClientId, Input, answer_bytes};
+use kvd_core::driver::{ClientId, Input};
+use kvd_read::answer_bytes;
 
 /// Opens connections to one node, from any thread. It does not keep the node alive.
 #[derive(Clone)]

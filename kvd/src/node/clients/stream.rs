@@ -210,7 +210,7 @@ mod tests {
         let (theirs, requests) = tokio::io::duplex(FRAME_BYTES);
         let (answers, nobody) = tokio::io::duplex(64);
         drop(nobody);
-        let (inbox, mut events) = Inbox::new(2 * IN_FLIGHT_MAX);
+        let (inbox, mut events) = Inbox::new(2 * IN_FLIGHT_MAX, Default::default());
         let mut clients = Clients::default();
         let client = NewClient {
             trail: clients.audit.trail("test", None, None),
@@ -295,7 +295,7 @@ mod tests {
                 .send_all(&frames)
                 .await
                 .unwrap();
-            let ((inbox, _events), in_flight) = (Inbox::new(8), in_flight());
+            let ((inbox, _events), in_flight) = (Inbox::new(8, Default::default()), in_flight());
             let principal = Arc::new(Principal::new(Role::Client, "app"));
             let receiver = FrameReceiver::new(requests, FRAME_BYTES);
             let outlet = Outlet::new(in_flight.holder.clone(), 1).0.downgrade();
@@ -316,7 +316,7 @@ mod tests {
     #[tokio::test]
     async fn requests_before_an_invalid_one_are_taken_in_order_and_later_ones_are_not() {
         let (theirs, requests) = tokio::io::duplex(FRAME_BYTES);
-        let (inbox, mut events) = Inbox::new(8);
+        let (inbox, mut events) = Inbox::new(8, Default::default());
         let frame = |id| {
             let body = Request::Status;
             RequestFrame { id, body }.encode()

@@ -153,7 +153,7 @@ mod tests {
         let record = 16 + raft_log::record::HEADER_BYTES as u64;
         fs.flip_bit(&dir.join(segment), (4096 + record + 16 + 4) * 8);
         let mut scrub = wal.reader().scrub();
-        let (inbox, mut reports) = Inbox::new(4);
+        let (inbox, mut reports) = Inbox::new(4, Default::default());
         let (stop, stopped) = channel();
         let thread = std::thread::spawn(move || {
             run(

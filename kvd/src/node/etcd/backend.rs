@@ -2,7 +2,6 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, UNIX_EPOCH};
 
 use kvd_account::Account;
@@ -46,15 +45,9 @@ pub(in crate::node) struct Board {
     standing: Arc<Mutex<Standing>>,
     change: Arc<Notify>,
     pub(super) is_halted: watch::Sender<bool>,
-    /// The watchers of the etcd API, which it posts for the loop.
-    watchers: Arc<AtomicUsize>,
 }
 
 impl Board {
-    pub(in crate::node) fn watchers(&self) -> usize {
-        self.watchers.load(Ordering::Relaxed)
-    }
-
     /// Posts what is too costly for each turn. `confirmed_ms` is the time in milliseconds since 1970
     /// at which a quorum has last confirmed a read.
     pub(in crate::node) fn post_measurement(&self, confirmed_ms: Option<u64>, driver: &Driver) {
@@ -89,7 +82,7 @@ impl Board {
         standing.is_removed = driver.is_removed();
         standing.is_halted = driver.is_halted();
         standing.election_timeout = Duration::from_micros(driver.election_timeout_us());
-        standing.watchers_max = driver.watchers_max().saturating_sub(driver.watcher_count());
+        standing.watchers_max = driver.watchers_max();
         standing.limits = driver.command_limits();
         standing.is_store_prepared = store.etcd().is_some();
         if before != (standing.leader, standing.is_drained) {
@@ -124,10 +117,6 @@ impl kvd_etcd::Node for Backend {
 
     fn account(&self) -> Arc<Account> {
         self.asker.connector.account().clone()
-    }
-
-    fn note_watchers(&self, count: usize) {
-        self.board.watchers.store(count, Ordering::Relaxed);
     }
 
     fn note_refusal(&self, from: IpAddr, error: &str) {

@@ -10,7 +10,7 @@ use raft_net::Lane;
 use super::EventLoop;
 use crate::exit::{ExitCode, Failure};
 use crate::node::observe::names;
-use kvd_core::driver::{ClientId, Note, Output};
+use kvd_core::driver::{ClientId, Output};
 use kvd_core::peers::wire::peer::PeerMessage;
 
 impl EventLoop {
@@ -27,7 +27,12 @@ impl EventLoop {
                     self.disk.log.push(job);
                 }
                 Output::Fetch(fetch) => self.disk.fetch(fetch, &self.shared.driver),
-                Output::Answer { client, frame } => self.answer(client, frame),
+                // The charge lasts until the outlet has its own.
+                Output::Answer {
+                    client,
+                    frame,
+                    charge: _charge,
+                } => self.answer(client, frame),
                 Output::View { client, view } => self.clients.hand_view(client, *view),
                 Output::WriteSnapshot(order) => {
                     self.observer.begin_snapshot();
@@ -102,9 +107,7 @@ impl EventLoop {
         self.observer
             .tally
             .end(client, &frame, self.shared.clock_us);
-        if self.clients.answer(client, frame) {
-            self.shared.driver.step(Note::ClientSlow(client).into());
-        }
+        self.clients.answer(client, frame);
     }
 }
 

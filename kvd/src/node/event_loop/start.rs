@@ -71,7 +71,7 @@ impl EventLoop {
         let boot_counter = hello.boot_counter;
         // A recovery raises the epoch, and counts the starts of the directory anew.
         let follows_recovery = hello.cluster_epoch > FIRST_EPOCH && boot_counter == 1;
-        let (inbox, queued) = Inbox::new(INBOX_MAX);
+        let (inbox, queued) = Inbox::new(INBOX_MAX, booted.driver.account().clone());
         let (metrics, recent) = (Arc::<Metrics>::default(), Arc::<Recent>::default());
         let mut clients = Clients::new(Audit::new(metrics.refusals()));
         let memory = Memory::start(config.memory_bytes, found, &inbox, &mut booted);

@@ -13,7 +13,7 @@ use crate::node::clients::Reply;
 use crate::node::disk::log_thread::FromLog;
 use crate::node::inbox::Queued;
 use crate::node::observe::events;
-use kvd_core::driver::{ClientId, Input, Note};
+use kvd_core::driver::{ClientId, Input};
 
 /// Events of one kind that are taken in one turn before the effects are carried out.
 const TURN_MAX: usize = 2048;
@@ -35,9 +35,6 @@ impl EventLoop {
             }
             Woken::More => {}
         }
-        for client in self.clients.take_caught_up() {
-            self.shared.driver.step(Note::ClientCaughtUp(client).into());
-        }
         // A pause may begin at any point of a turn. Its record belongs before its effects.
         self.observer.record_pause(&self.shared);
         self.drain()?;
@@ -49,12 +46,11 @@ impl EventLoop {
         self.revocations.follow(&mut self.shared);
         if let Some(etcd) = &self.etcd {
             etcd.board.post(self.shared.cluster, &self.shared.driver);
-            self.shared
-                .driver
-                .step(Note::OtherWatchers(etcd.board.watchers()).into());
         }
         let done = self.carry_out(effects)?;
-        self.memory.grant_room(&mut self.shared.driver);
+        self.inbox
+            .account
+            .set_turnover(self.shared.driver.turnover());
         self.disk.follow_room(&self.shared.driver);
         let is_over = |limit: tokio::time::Instant| limit <= tokio::time::Instant::now();
         Ok((done || self.stopping.is_some_and(is_over)).then_some(End::Stopped))
@@ -103,7 +99,7 @@ impl EventLoop {
             frame,
         } = event
         else {
-            return self.shared.driver.step_queued(event, waited);
+            return self.shared.driver.step_queued(event, waited, None);
         };
         if let Some(outlet) = queued.outlet {
             self.clients.attach(client, outlet);
@@ -126,7 +122,7 @@ impl EventLoop {
         mut frame: RequestFrame,
         waited: Duration,
     ) {
-        self.clients.begin(client, &mut frame);
+        let holder = self.clients.begin(client, &mut frame);
         if frame.body.row().part != Part::Driver {
             let reply = self.clients.reply(client, frame.id);
             return self.answer_beside_driver(principal, &frame.body, reply);
@@ -138,7 +134,7 @@ impl EventLoop {
             principal: principal.clone(),
             frame,
         };
-        self.shared.driver.step_queued(request, waited);
+        self.shared.driver.step_queued(request, waited, holder);
     }
 
     /// Checks the rights for a request that the driver does not answer, and passes it to its part.

@@ -6,11 +6,12 @@ use axum::Json;
 use axum::http::Uri;
 use axum::response::{IntoResponse as _, Response as HttpResponse};
 use bytes::Bytes;
-use kvd_account::{Charge, TimeSlice};
+use kvd_account::{Charge, Kind, TimeSlice};
 use kvd_api::command::{ANSWER_ITEMS_CEILING, KeyRange};
 use kvd_api::history::{Position, WatchQuery};
 use kvd_api::protocol::{Refusal, Response};
-use kvd_read::pages::{self, HISTORY_PAGE_BYTES, HistoryPage};
+use kvd_read::changes_bytes;
+use kvd_read::pages::{self, HistoryPage};
 use kvd_store::Store;
 use kvd_store::view::Freshness;
 use serde_json::{Value, json};
@@ -80,7 +81,7 @@ impl Wanted {
         })
     }
 
-    fn read(&self, store: &Store, newest: u64, charge: &mut Charge) -> Page {
+    fn read(&self, store: &Store, newest: u64, charge: &Charge) -> Page {
         let mut found = pages::history(store, &self.key, newest, self.limit as usize, charge);
         let oldest = store.oldest_change();
         if !self.shows_authors {
@@ -101,7 +102,6 @@ impl Wanted {
             && let Some((item, author)) = store.authored(&KeyRange::Key(self.key.clone()))
             && item.mod_revision < oldest
         {
-            charge.grow(item.value.len());
             found.changes.push(item.into());
             authors.push(Some(author));
         }
@@ -134,19 +134,25 @@ async fn answer(endpoint: &Endpoint, wanted: &Wanted) -> Result<HttpResponse, Re
         Ok(_) | Err(Response::Refused(Refusal::NoSuchRevision { .. })) => {}
         Err(response) => return Err(response),
     }
-    let patience = Duration::from_millis(TIMEOUT_MS.into());
-    let charge = endpoint
-        .holder
-        .reserve_within(HISTORY_PAGE_BYTES, patience)
-        .await;
-    let mut charge = charge.map_err(Response::Refused)?;
-    let view = endpoint
-        .site
-        .asker
-        .connector
-        .view(Freshness::Local, TIMEOUT_MS)
-        .await;
-    let page = wanted.read(&view.map_err(Response::Refused)?.store, asked, &mut charge);
+    let mut charge = endpoint.holder.charge(Kind::Answer, 0);
+    let page = loop {
+        let view = endpoint
+            .site
+            .asker
+            .connector
+            .view(Freshness::Local, TIMEOUT_MS)
+            .await;
+        let page = wanted.read(&view.map_err(Response::Refused)?.store, asked, &charge);
+        let bytes = changes_bytes(&page.found.changes);
+        if charge.cover(bytes) {
+            break page;
+        }
+        drop(page);
+        let patience = Duration::from_millis(TIMEOUT_MS.into());
+        let reserved = tokio::time::timeout(patience, endpoint.holder.reserve(bytes)).await;
+        charge = reserved
+            .map_err(|_| Response::Refused(endpoint.holder.account().no_room_to_answer()))?;
+    };
     if charge.bytes() > SHORT_BYTES {
         let _waiting = endpoint.holder.build(charge.bytes() * JSON_GROWTH);
         TimeSlice::wait().await;

@@ -18,7 +18,7 @@ use kvd_api::command::{
 };
 use kvd_api::envelope::SessionRef;
 use kvd_api::protocol::{Consistency, Outcome, Refusal, Request, Response};
-use kvd_core::driver::answer_bytes;
+use kvd_read::answer_bytes;
 
 use super::conditions::Condition;
 use super::idempotency::Keyed;

@@ -6,7 +6,7 @@ use kvd_api::auth::Principal;
 use kvd_api::protocol::{RequestFrame, Response, ResponseFrame};
 use tokio::sync::mpsc::UnboundedReceiver;
 
-use super::pipe::{LOOK_EVERY, Pipe, Receiver, Sender};
+use super::pipe::{Pipe, Receiver, Sender};
 use crate::node::outlet::Outlet;
 
 type Ended = Result<(), Box<dyn Error + Send + Sync>>;
@@ -66,9 +66,7 @@ async fn pass_answers(mut receiver: Receiver, outlet: &Outlet) -> Ended {
         }
         drop((frame, room));
         receiver.shrink();
-        while outlet.is_slow() {
-            tokio::time::sleep(LOOK_EVERY).await;
-        }
+        outlet.holder.caught_up().await;
     }
     Ok(())
 }

@@ -3,6 +3,7 @@
 use std::ops::Deref;
 
 use bytes::Bytes;
+use kvd_api::command::KeyValue;
 
 use crate::record::Record;
 
@@ -54,6 +55,15 @@ impl<'a> Item<'a> {
     #[inline]
     pub fn value(&self) -> Value<'a> {
         Value(self.record)
+    }
+
+    /// The form for kvd's own protocol, with or without the value.
+    pub fn to_key_value(&self, has_value: bool) -> KeyValue {
+        let mut item = self.record.to_item_without_value();
+        if has_value {
+            item.value = self.value().into();
+        }
+        item
     }
 
     /// Keeps the item, and so its memory.

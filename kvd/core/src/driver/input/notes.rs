@@ -13,8 +13,6 @@ impl Driver {
             Note::RightsSeenAt(index) => replica.rights_seen_at = index,
             Note::FoundedWithHttpClosed => self.clock.is_founded_closed = true,
             Note::BeyondLoopback(is_beyond) => self.clock.is_beyond_loopback = is_beyond,
-            Note::ClientSlow(client) => _ = replica.readers.slow.insert(client),
-            Note::ClientCaughtUp(client) => _ = replica.readers.slow.remove(&client),
             Note::Outsiders(outsiders) => replica.outsiders = outsiders,
             Note::AddressProblem(peer, Some(why)) => _ = replica.address_problems.insert(peer, why),
             Note::AddressProblem(peer, None) => _ = replica.address_problems.remove(&peer),
@@ -38,7 +36,6 @@ impl Driver {
                 is_exhausted,
             } => memory::note_own(budget_bytes, is_exhausted, replica),
             Note::Usage(usage) => replica.memory.usage = usage,
-            Note::AnswerRoom(bytes) => replica.readers.room = bytes,
             Note::EndViews(before) => self.reads.views.end_before(before),
             Note::Repack => _ = replica.memory.repacking.get_or_insert_default(),
             Note::ShortenHistory(bytes) => {
@@ -48,7 +45,6 @@ impl Driver {
             Note::Quota(bytes) => replica.memory.quota_bytes = Some(bytes),
             Note::Retention(asked) => replica.memory.retention = Some(asked),
             Note::Outgrown => replica.memory.is_outgrown = true,
-            Note::OtherWatchers(count) => self.watches.others = count,
             Note::Leaving => replica.is_leaving = true,
             Note::Profile(profile) => {
                 replica.versions.users_need_auth = !profile.holds_users;

@@ -86,7 +86,7 @@ impl Relays {
             .is_some_and(|it| it.leader == from)
             && let Some(relay) = self.waiting.remove(&request)
         {
-            relay.by.answer(response, replica);
+            replica.answer(relay.by.client, relay.by.id, response);
         }
     }
 

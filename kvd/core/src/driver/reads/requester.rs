@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
+use kvd_account::Charge;
 use kvd_api::access::Access;
 use kvd_api::auth::{Operation, Principal};
 use kvd_api::command::KeyRange;
-use kvd_api::protocol::{Refusal, Response};
+use kvd_api::protocol::{Refusal, ResponseFrame};
+use kvd_read::Counted;
 use kvd_store::view::View;
 
 use crate::driver::replica::Replica;
@@ -21,6 +23,8 @@ pub(crate) struct Requester {
     pub(crate) principal: Arc<Principal>,
     /// The operation in the row of the request.
     pub(crate) operation: Operation,
+    /// The memory for the answer. It is empty unless the request has just got the room for which it waited.
+    pub(crate) charge: Charge,
 }
 
 impl Requester {
@@ -34,8 +38,13 @@ impl Requester {
         replica.store.authorize(self.principal.borrowed(), access)
     }
 
-    pub(crate) fn answer(&self, response: Response, replica: &mut Replica) {
-        replica.answer(self.client, self.id, response);
+    pub(crate) fn answer(&self, answer: Counted, replica: &mut Replica) {
+        let (body, charge) = answer.into_parts();
+        replica.effects.push(Output::Answer {
+            client: self.client,
+            frame: ResponseFrame { id: self.id, body },
+            charge: Some(charge),
+        });
     }
 
     /// Answers with the present state.
@@ -61,6 +70,9 @@ impl Requester {
             id: 1,
             principal: Principal::new(kvd_api::auth::Role::Client, "app").into(),
             operation,
+            charge: Arc::<kvd_account::Account>::default()
+                .own()
+                .charge(kvd_account::Kind::Answer, 0),
         }
     }
 }

@@ -81,17 +81,19 @@ impl Views {
         if self.kept.len() >= VIEWS_MAX {
             return Response::Refused(Limit::Views.overloaded(VIEWS_MAX as u64));
         }
-        let view = View {
-            store: replica.store.clone(),
-            local,
-            used_at: replica.uptime(),
-            taken_at: replica.memory.turnover,
-        };
-        self.kept.insert(client, view);
-        let ended = self.ended.len();
-        let page = self.next_page(client, query, leases, replica);
-        // The view of a single page shares everything with the store.
-        self.ended.truncate(ended);
+        if let Err(error) = limits::check_query(&replica.options.limits, query) {
+            return Response::Refused(error.into());
+        }
+        let page = super::page(&replica.store, query, leases, local);
+        if !is_last(&page) {
+            let view = View {
+                store: replica.store.clone(),
+                local,
+                used_at: replica.uptime(),
+                taken_at: replica.memory.turnover,
+            };
+            self.kept.insert(client, view);
+        }
         page
     }
 
@@ -111,12 +113,11 @@ impl Views {
             return Response::Refused(Refusal::BadRequest { why: why.into() });
         };
         view.used_at = replica.uptime();
-        let page = super::page(&view.store, query, leases, view.local);
-        if let Response::Range { result, .. } | Response::RangeWithLeases { result, .. } = &page
-            && !result.more
-        {
-            self.forget(client);
-        }
-        page
+        super::page(&view.store, query, leases, view.local)
     }
+}
+
+/// Whether a page ends its view.
+pub(super) fn is_last(page: &Response) -> bool {
+    matches!(page, Response::Range { result, .. } | Response::RangeWithLeases { result, .. } if !result.more)
 }

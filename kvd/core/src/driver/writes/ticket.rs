@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kvd_account::SMALL_ANSWER_BYTES;
 use kvd_api::auth::{ETCD_LISTENER, Principal, PrincipalRef, Role};
 use kvd_api::envelope::{CommandEnvelope, SessionRef};
 use kvd_api::feature::Feature;
@@ -9,7 +10,6 @@ use kvd_api::protocol::{Outcome, Refusal, Response};
 
 use super::Origin;
 use crate::driver::memory::admission::Cost;
-use crate::driver::reads::paced::SMALL_ANSWER_BYTES;
 use crate::driver::space::ENTRY_OVERHEAD_BYTES;
 use crate::driver::time::{LogTime, Micros, Uptime};
 use crate::peers::wire::peer::ForwardedWrite;

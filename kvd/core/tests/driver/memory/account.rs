@@ -9,18 +9,30 @@ use crate::history::{cluster_of, watch};
 use crate::repair::{lost, restart, run_and_read};
 use crate::world::ET;
 
+/// Leaves n1 this much memory for answers.
+fn leave_room(world: &World, bytes: usize) {
+    world.node(1).driver.account().tick(bytes, 0);
+}
+
+/// A turn with room for one answer.
+fn turn_with_little_room(world: &mut World) {
+    leave_room(world, 1);
+    world.turn(1);
+    leave_room(world, 0);
+}
+
 #[test]
 fn large_answer_waits_for_room_and_a_small_one_passes_it() {
     let mut world = cluster();
     set(&mut world, "large", &"v".repeat(100_000));
     set(&mut world, "small", "v");
-    world.handle(1, Note::AnswerRoom(0).into());
+    leave_room(&world, 0);
     let [first, second, small] =
         ["large", "large", "small"].map(|key| world.read(1, key, Consistency::Local));
     world.run(2);
     assert_eq!(world.found(small).0.len(), 1);
     assert!(world.is_unanswered(first) && !world.node(1).driver.has_more());
-    world.handle(1, Note::AnswerRoom(1).into());
+    turn_with_little_room(&mut world);
     world.run(2);
     assert_eq!(world.found(first).0.len(), 1);
     assert!(world.is_unanswered(second));
@@ -30,9 +42,9 @@ fn large_answer_waits_for_room_and_a_small_one_passes_it() {
 fn read_that_waits_for_room_in_vain_names_the_memory() {
     for consistency in [Consistency::Local, Consistency::Linearizable] {
         let mut world = cluster();
-        tell(&mut world, 1, LARGE, false);
+        world.node(1).driver.account().set_budget(LARGE as usize);
         set(&mut world, "large", &"v".repeat(100_000));
-        world.handle(1, Note::AnswerRoom(0).into());
+        leave_room(&world, 0);
         let read = world.read(1, "large", consistency);
         world.run(2_000);
         assert_eq!(world.refusal(read), &Limit::AnswerMemory.overloaded(LARGE));
@@ -44,13 +56,12 @@ fn reads_and_watches_take_turns_whenever_room_appears() {
     for ticks_between in 1..=2 {
         let mut world = cluster();
         set(&mut world, "large", &"v".repeat(100_000));
-        world.handle(1, Note::AnswerRoom(0).into());
+        leave_room(&world, 0);
         let reads = [(); 3].map(|()| world.read(1, "large", Consistency::Local));
         let watches = [(); 3].map(|()| watch(&mut world, 1, KeyRange::All, 1));
         for _ in 0..4 {
             world.run(ticks_between);
-            world.handle(1, Note::AnswerRoom(1).into());
-            world.turn(1);
+            turn_with_little_room(&mut world);
         }
         let left = [reads, watches].map(|it| it.map(|id| world.is_unanswered(id)));
         assert_eq!(left, [[false, false, true]; 2], "every {ticks_between}");
@@ -302,11 +313,24 @@ fn attaching_keys_to_a_lease_counts_as_growth() {
 }
 
 #[test]
-fn further_page_waits_for_room_without_a_timeout() {
+fn last_page_waits_for_room_without_a_timeout_and_keeps_its_view() {
     let mut world = cluster();
-    world.handle(1, Note::AnswerRoom(0).into());
-    let query = RangeQuery::new(KeyRange::All);
+    set(&mut world, "a", "v");
+    set(&mut world, "b", &"v".repeat(100_000));
+    leave_room(&world, 0);
+    let mut query = RangeQuery::new(KeyRange::All);
+    query.limit = 1;
+    let first = Request::Scan {
+        consistency: Consistency::Local,
+        query: query.clone(),
+        timeout_ms: 1_000,
+    };
+    world.ask(1, first);
+    query.after = Some("a".into());
     let page = world.ask(1, Request::ScanOn { query });
     world.run(2_000);
     assert!(world.is_unanswered(page));
+    turn_with_little_room(&mut world);
+    assert_eq!(world.found(page).0.len(), 1);
+    assert!(!world.node(1).driver.has_views());
 }

@@ -139,7 +139,13 @@ fn quiet_watcher_outlasts_cuts() {
     let watch = |key: &'static str| {
         let query = WatchQuery::new(KeyRange::Key(key.into()), from);
         let (mut proofs, mut work) = Default::default();
-        kvd_read::pages::changes(store, &query, usize::MAX, false, &mut proofs, &mut work)
+        let charge = world
+            .node(2)
+            .driver
+            .account()
+            .own()
+            .charge(kvd_account::Kind::Answer, 0);
+        kvd_read::pages::changes(store, &query, &charge, false, &mut proofs, &mut work)
     };
     assert!(watch("quiet").is_ok());
     assert!(watch("k000").is_err());

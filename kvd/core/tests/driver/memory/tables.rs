@@ -2,7 +2,7 @@
 
 use kvd_api::auth::{Principal, Role};
 use kvd_api::protocol::Response;
-use kvd_core::driver::answer_bytes;
+use kvd_read::answer_bytes;
 use kvd_store::rights::Rights;
 
 /// Even an empty table has an encoding, so an answer that is measured counts for more than `Done`.

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, Either};
 use kvd_account::{Holder, Kind, TimeSlice};
 use kvd_etcd_proto::{
     Error, KeyValue, RangeRequest, RangeResponse, RangeStreamResponse, SortOrder, SortTarget,
@@ -77,13 +77,17 @@ pub(crate) async fn range_stream(
         let keys = sorted.insert(selected.sort(bytes, &mut TimeSlice::begin()).await?);
         keys.charge = sink.holder.charge(Kind::Request, keys.charge.bytes());
     }
-    let mut sorted = sorted.as_ref().map(Sorted::items);
     let mut time_slice = TimeSlice::begin();
-    let mut cursor = selected
-        .list
-        .in_order(&mut time_slice)
-        .await
-        .map_err(of_lost_revision)?;
+    let mut items = match &sorted {
+        Some(sorted) => Either::Left(sorted.items()),
+        None => Either::Right(
+            selected
+                .list
+                .in_order(&mut time_slice)
+                .await
+                .map_err(of_lost_revision)?,
+        ),
+    };
     let mut part = RangeResponse::default();
     let mut bytes = 0;
     for _ in 0..wanted {
@@ -91,11 +95,12 @@ pub(crate) async fn range_stream(
             send_part(call, std::mem::take(&mut part), sink).await?;
             bytes = 0;
         }
-        let item = if let Some(sorted) = &mut sorted {
-            time_slice.step().await;
-            sorted.next()
-        } else {
-            cursor.next(&mut time_slice).await
+        let item = match &mut items {
+            Either::Left(sorted) => {
+                time_slice.step().await;
+                sorted.next()
+            }
+            Either::Right(cursor) => cursor.next(&mut time_slice).await,
         };
         let shown = Shown::new(item.ok_or(Error::Corrupt)?, selected.shows_values);
         bytes += shown.size().max(size_of::<KeyValue>());
@@ -103,6 +108,10 @@ pub(crate) async fn range_stream(
             sink.reserve(bytes.max(PART_BYTES)).await?;
         }
         part.kvs.push(shown.to_message());
+    }
+    drop(items);
+    if let Some(sorted) = sorted {
+        sorted.free(&mut time_slice).await;
     }
     part.header = call.header(present);
     part.more = !request.count_only && wanted < count;
@@ -112,8 +121,8 @@ pub(crate) async fn range_stream(
 
 async fn send_part(call: &Call, part: RangeResponse, sink: &mut Sink) -> Result<(), Status> {
     let range_response = Some(part);
-    let answer = call.answer(&RangeStreamResponse { range_response });
-    sink.send(answer).await
+    sink.send_long(call.encoding, RangeStreamResponse { range_response })
+        .await
 }
 
 fn order(request: &RangeRequest) -> Order {

@@ -10,8 +10,8 @@ use futures_util::future::BoxFuture;
 use kvd_account::TimeSlice;
 use kvd_api::span::Span;
 use kvd_etcd_proto::{
-    DeleteRangeRequest, DeleteRangeResponse, Empty, PutRequest, PutResponse, RangeRequest,
-    RangeResponse, RequestOp, ResponseHeader, TxnRequest, TxnResponse,
+    DeleteRangeHead, DeleteRangeRequest, Empty, HeaderResponse, PutRequest, RangeHead,
+    RangeRequest, RequestOp, ResponseHeader, TxnHead, TxnRequest,
 };
 use kvd_read::{Selection, Written};
 use kvd_store::view::View;
@@ -93,10 +93,10 @@ impl<'a> Report<'a> {
         let counts = &self.call.shared.counts;
         let count = selection.count(counts, &mut self.lister.time_slice).await;
         let count = count.map_err(refusals::of_lost_revision)?;
-        let mut head = RangeResponse {
+        let mut head = RangeHead {
             header: self.header(is_whole),
             count: count.cast_signed(),
-            ..RangeResponse::default()
+            more: false,
         };
         if request.count_only || count == 0 {
             return Ok(self.call.answer(&head));
@@ -118,9 +118,8 @@ impl<'a> Report<'a> {
             .then(|| self.select(span.clone()))
             .transpose()?;
         self.note(span, true);
-        let answer = self.call.answer(&PutResponse {
+        let answer = self.call.answer(&HeaderResponse {
             header: self.header(is_whole),
-            prev_kv: None,
         });
         self.with_previous(answer, PREV_KV, previous).await
     }
@@ -143,10 +142,9 @@ impl<'a> Report<'a> {
         if deleted > 0 {
             self.note(span, false);
         }
-        let answer = self.call.answer(&DeleteRangeResponse {
+        let answer = self.call.answer(&DeleteRangeHead {
             header: self.header(is_whole),
             deleted: deleted.cast_signed(),
-            prev_kvs: Vec::new(),
         });
         self.with_previous(answer, PREV_KVS, previous).await
     }
@@ -176,11 +174,7 @@ impl<'a> Report<'a> {
             } else {
                 Some(ResponseHeader::default())
             };
-            let head = TxnResponse {
-                header,
-                succeeded,
-                responses: Vec::new(),
-            };
+            let head = TxnHead { header, succeeded };
             Ok(self.call.answer(&head).with(RESPONSES, responses))
         })
     }

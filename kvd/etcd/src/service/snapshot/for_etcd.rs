@@ -4,6 +4,7 @@ use std::io::{self, BufWriter, Write};
 use std::time::SystemTime;
 
 use bytes::Bytes;
+use kvd_account::Kind;
 use kvd_api::audit::Deed;
 use kvd_api::protocol::{Consistency, Request, Response};
 use kvd_etcd_files::Export;
@@ -13,7 +14,7 @@ use tonic::Status;
 
 use super::{PIECE_BYTES, part};
 use crate::call::Call;
-use crate::wire::Sink;
+use crate::wire::{Answer, Sink};
 
 /// For the pieces on their way, and a node of the file.
 const BUFFER_BYTES: usize = 8 * PIECE_BYTES;
@@ -30,6 +31,8 @@ pub(super) async fn send(call: &Call, sink: &mut Sink) -> Result<(), Status> {
         .holder
         .reserve(BUFFER_BYTES + keys * Export::KEY_BYTES)
         .await;
+    // A piece must not wait for the room that only the end of this call can make.
+    let mut encoded = sink.holder.charge(Kind::Answer, PIECE_BYTES);
     let (view, _kept) = (call.view(true).await?, sink.holder.keep_view());
     audit(call);
     let (sender, mut pieces) = mpsc::channel(1);
@@ -38,7 +41,8 @@ pub(super) async fn send(call: &Call, sink: &mut Sink) -> Result<(), Status> {
         write(&view.store, sender)
     });
     while let Some((piece, remaining)) = pieces.recv().await {
-        sink.send(part(call, piece, remaining)).await?;
+        let answer = Answer::charged(call.encoding, &part(piece, remaining), &mut encoded);
+        sink.send(answer).await?;
     }
     Ok(writing.await.map_err(io::Error::from)??)
 }

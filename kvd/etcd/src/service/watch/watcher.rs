@@ -7,7 +7,7 @@ use futures_util::future::BoxFuture;
 use kvd_account::{Charge, TimeSlice};
 use kvd_api::limits::CommandLimits;
 use kvd_api::span::Span;
-use kvd_etcd_proto::{FilterType, WatchCreateRequest, WatchResponse};
+use kvd_etcd_proto::{FilterType, WatchCreateRequest, WatchHead, WatchResponse};
 use kvd_read::{Events, Filter, Puts};
 use kvd_store::history::{Event, NotKept, Visits};
 use kvd_store::store::Store;
@@ -71,7 +71,7 @@ pub(super) enum Served {
     Partly,
     Wholly,
     /// It cannot go on. This is its last message.
-    Ended(WatchResponse),
+    Ended(WatchHead),
 }
 
 /// The events of the next message. Its measurement finds out where it ends. A large revision gets a
@@ -213,11 +213,11 @@ impl Watcher {
         Ok(Served::Partly)
     }
 
-    fn head(&self, call: &Call, revision: u64) -> WatchResponse {
-        WatchResponse {
+    fn head(&self, call: &Call, revision: u64) -> WatchHead {
+        WatchHead {
             header: call.header(revision),
             watch_id: self.name,
-            ..WatchResponse::default()
+            ..WatchHead::default()
         }
     }
 
@@ -273,20 +273,20 @@ impl Watcher {
 
     /// The header has the last revision that the watcher has had, because a client may go on from
     /// there.
-    fn refused(&self, call: &Call, cancel_reason: String) -> WatchResponse {
+    fn refused(&self, call: &Call, cancel_reason: String) -> WatchHead {
         let next = match &self.dropped {
             Dropped::Puts(puts) => puts.revision,
             Dropped::Nothing | Dropped::Unproven | Dropped::Missed => self.next,
         };
-        WatchResponse {
+        WatchHead {
             canceled: true,
             cancel_reason,
             ..self.head(call, next.saturating_sub(1))
         }
     }
 
-    fn compacted(&self, call: &Call, view: &View) -> WatchResponse {
-        WatchResponse {
+    fn compacted(&self, call: &Call, view: &View) -> WatchHead {
+        WatchHead {
             canceled: true,
             compact_revision: view.store.oldest_change().cast_signed(),
             ..self.head(call, 0)
@@ -303,13 +303,20 @@ fn bound(given: &[u8]) -> Bytes {
 async fn send_fragments(
     steps: Steps<'_>,
     call: &Call,
-    mut part: WatchResponse,
+    head: WatchHead,
     sink: &mut Sink,
 ) -> Result<(), Status> {
     let (mut time_slice, mut bytes) = (TimeSlice::begin(), 0);
     let _view = sink.holder.keep_view();
     sink.flush().await?;
-    part.fragment = true;
+    let part = |events, fragment| WatchResponse {
+        header: head.header.clone(),
+        watch_id: head.watch_id,
+        events,
+        fragment,
+        ..WatchResponse::default()
+    };
+    let mut events = Vec::new();
     for (revision, event) in steps.map_err(of_lost_revision)? {
         time_slice.step().await;
         let Some(event) = event else { continue };
@@ -317,17 +324,15 @@ async fn send_fragments(
         // An event needs a few bytes to announce itself, and a short one more than that in memory.
         let size = (event.size() + 4).max(size_of::<kvd_etcd_proto::Event>());
         if bytes + size > FRAGMENT_BYTES / 2 && bytes > 0 {
-            let answer = call.answer(&part);
-            part.events = Vec::new();
-            sink.send(answer).await?;
+            sink.send_long(call.encoding, part(std::mem::take(&mut events), true))
+                .await?;
             bytes = 0;
         }
         bytes += size;
         sink.reserve(FRAGMENT_BYTES).await?;
-        part.events.push(event.to_message());
+        events.push(event.to_message());
     }
-    part.fragment = false;
-    sink.send(call.answer(&part)).await
+    sink.send_long(call.encoding, part(events, false)).await
 }
 
 impl Message {

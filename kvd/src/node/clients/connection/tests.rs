@@ -7,7 +7,6 @@ use tokio::sync::mpsc;
 use super::*;
 use crate::node::clients::Clients;
 use crate::node::inbox::Queued;
-use crate::node::outlet::SLOW_BYTES;
 
 /// Stands for the event loop.
 struct Node {
@@ -18,7 +17,7 @@ struct Node {
 impl Node {
     /// A node whose inbox has this much room, and a connection to it.
     fn connected(room: usize) -> (Node, Connection) {
-        let (sender, inbox) = Inbox::new(room);
+        let (sender, inbox) = Inbox::new(room, Default::default());
         let clients = Clients::default();
         let principal = Principal::new(Role::Client, "app");
         let connection = clients.connector(sender).open(principal);
@@ -42,9 +41,8 @@ impl Node {
         (client, frame.id)
     }
 
-    /// Returns whether the client has become slow.
-    fn answer(&mut self, (client, id): (ClientId, u64), body: Response) -> bool {
-        self.clients.answer(client, ResponseFrame { id, body })
+    fn answer(&mut self, (client, id): (ClientId, u64), body: Response) {
+        self.clients.answer(client, ResponseFrame { id, body });
     }
 }
 
@@ -94,18 +92,6 @@ async fn requests_in_flight_are_bounded_until_their_answers_are_read() {
     receiver.recv().await.unwrap();
     assert!(sends_at_once(&mut sender));
     assert!(!sends_at_once(&mut sender));
-}
-
-#[tokio::test]
-async fn client_is_slow_until_it_reads_its_answers() {
-    let (mut node, connection) = Node::connected(1);
-    let (mut sender, mut receiver) = connection.split();
-    assert!(sends_at_once(&mut sender));
-    let request = node.request().await;
-    assert!(node.answer(request, reply(SLOW_BYTES)));
-    assert_eq!(node.clients.take_caught_up(), []);
-    receiver.recv().await.unwrap();
-    assert_eq!(node.clients.take_caught_up(), [request.0]);
 }
 
 #[tokio::test]

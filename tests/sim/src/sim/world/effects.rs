@@ -66,7 +66,7 @@ impl World {
                 self.tell_at(at, place, Input::Fetched { fetch, entries });
                 Ok(())
             }
-            Output::Answer { client, frame } => {
+            Output::Answer { client, frame, .. } => {
                 if let Some(process) = &mut self.nodes[place].process {
                     process.has_refused |=
                         matches!(&frame.body, Response::Refused(it) if it.is_out_of_memory());
