@@ -18,6 +18,9 @@ const STEPS_PER_LOOK: u32 = 64;
 /// Looks at the clock after which a walk is long: about one slice of the quickest steps.
 const SHORT_WALK_LOOKS: u32 = 256;
 
+/// Looks after which a long walk queues again: a million steps. Otherwise a few could keep out all others.
+const TURN_LOOKS: u32 = 16_384;
+
 /// Long walks that run at a time. With equal turns for all, none would end before its client gives up.
 const LONG_WALKS_MAX: usize = 4;
 
@@ -78,8 +81,9 @@ impl TimeSlice {
     /// As [`TimeSlice::step`], after work that may have taken a whole slice.
     pub async fn long_step(&mut self) {
         USED.set(USED.get() + self.looked_at.elapsed());
-        self.looks = self.looks.map(|looks| looks.saturating_add(1));
+        self.looks = self.looks.map(|looks| (looks + 1) % TURN_LOOKS);
         if self.looks == Some(SHORT_WALK_LOOKS) {
+            self.place = None;
             let place = Box::pin(LONG_WALKS.with(Arc::clone).acquire_owned()).await;
             self.place = Some(place.expect("nobody closes the queue"));
         }
@@ -130,6 +134,25 @@ mod tests {
             first_end <= (40 + LONG_WALKS_MAX) * LOOKS / 2,
             "{first_end}"
         );
+    }
+
+    #[tokio::test]
+    async fn very_long_walks_do_not_keep_another_one_waiting_until_they_end() {
+        let walk = |looks: u32| {
+            tokio::spawn(async move {
+                let mut time_slice = TimeSlice::begin_walk();
+                for _ in 0..looks {
+                    time_slice.long_step().await;
+                    tokio::task::yield_now().await;
+                }
+            })
+        };
+        let very_long: Vec<_> = (0..LONG_WALKS_MAX).map(|_| walk(50_000)).collect();
+        while LONG_WALKS.with(|places| places.available_permits() > 0) {
+            tokio::task::yield_now().await;
+        }
+        walk(2 * SHORT_WALK_LOOKS).await.unwrap();
+        assert!(very_long.iter().all(|walk| !walk.is_finished()));
     }
 
     #[tokio::test]

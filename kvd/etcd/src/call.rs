@@ -2,11 +2,13 @@
 
 mod rights;
 
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use kvd_account::{Charge, Holder};
 use kvd_api::audit::{Deed, Trail};
 use kvd_api::auth::Principal;
@@ -21,7 +23,7 @@ use tonic::Status;
 use crate::node::Connection;
 use crate::refusals;
 use crate::shared::Shared;
-use crate::wire::{Answer, Encoding, Field, List, Lister, Short};
+use crate::wire::{Answer, Encoding, Field, List, Lister, Short, unless_ended};
 use crate::writer::Writer;
 
 /// The pause before a node is asked again.
@@ -94,6 +96,19 @@ impl Call {
     ) -> Result<Answer, Status> {
         let listed = self.lister().list(field, list).await?;
         Ok(self.answer(message).with_list(listed))
+    }
+
+    /// Runs work on a view. If it takes long, the node can end it when that view keeps too much memory.
+    pub(crate) async fn walk<T>(
+        &self,
+        mut work: Pin<&mut impl Future<Output = Result<T, Status>>>,
+    ) -> Result<T, Status> {
+        if let Some(done) = work.as_mut().now_or_never() {
+            return done;
+        }
+        let holder = self.holder.stream();
+        let _view = holder.keep_view();
+        unless_ended(&holder, work).await
     }
 
     pub(crate) fn lister(&self) -> Lister {

@@ -4,8 +4,8 @@
 //! and costs nothing until one of its keys changes. A due one reads the history by itself, at the
 //! pace of its client, and parks when it has caught up. So the hub keeps no events for anybody.
 //!
-//! A watcher whose revision was dropped needs a proof. The hub makes one at a time, the oldest first,
-//! so that equal watchers share it and their streams go on meanwhile.
+//! A watcher whose revision was dropped needs a proof. The hub makes long ones for one span at a time, the oldest
+//! first, so that equal watchers share it and their streams go on meanwhile.
 //!
 //! A change of the rights makes all watchers due, and each checks its right in the view that it
 //! reads.
@@ -19,7 +19,7 @@ use kvd_api::cause::Limit;
 use kvd_api::protocol::Refusal;
 use kvd_api::span::Span;
 use kvd_etcd_proto::Error;
-use kvd_read::{Proofs, Puts, Resumed, WatchIndex, first_change};
+use kvd_read::{Proofs, Puts, Resumed, Steps, WatchIndex, first_change};
 use kvd_store::history::NotKept;
 use kvd_store::store::Store;
 use kvd_store::view::{Freshness, View};
@@ -41,6 +41,9 @@ const CUT_OFF_PAUSE: Duration = Duration::from_millis(100);
 /// A view that may be the last owner of more deleted keys than this is dropped on another thread.
 const DROPPED_KEYS_MAX: usize = 16_384;
 
+/// A proof of up to this many steps is made at once. It takes about 50 microseconds.
+const SHORT_PROOF_STEPS: usize = 1_024;
+
 /// Identifies a watcher. Ids are never used again.
 pub(crate) type WatcherId = u64;
 
@@ -60,8 +63,10 @@ struct State {
     latest: Option<Arc<View>>,
     watchers: HashMap<WatcherId, Watcher>,
     index: WatchIndex,
-    /// The watchers that wait for a proof, each with its next revision.
-    unproven: VecDeque<(WatcherId, u64)>,
+    /// The spans that wait for a proof, the oldest first.
+    unproven: VecDeque<Span>,
+    /// Their watchers, each with its next revision.
+    unproven_watchers: HashMap<Span, Vec<(WatcherId, u64)>>,
     last_id: WatcherId,
     subscriptions: usize,
     /// Since when the node refuses to wait for changes, because it gets none.
@@ -154,16 +159,21 @@ impl Hub {
         loop {
             self.proof_wanted.notified().await;
             let mut time_slice = TimeSlice::begin();
-            let next = || self.state.lock().begin_proof();
-            while let Some((id, span, from, view)) = next() {
-                let resumed = proofs
-                    .resume(&view.store, &span, from, &mut time_slice)
-                    .await;
-                self.state
-                    .lock()
-                    .end_proof(id, resumed, view.store.revision());
-                drop(view);
-                time_slice.long_step().await;
+            let next = || self.state.lock().next_unproven();
+            for (span, watchers) in std::iter::from_fn(next) {
+                for (id, from) in watchers {
+                    let Some(view) = self.state.lock().begin_proof(id, from) else {
+                        continue;
+                    };
+                    let resumed = proofs
+                        .resume(&view.store, &span, from, &mut time_slice)
+                        .await;
+                    self.state
+                        .lock()
+                        .end_proof(id, resumed, view.store.revision());
+                    drop(view);
+                    time_slice.long_step().await;
+                }
             }
         }
     }
@@ -267,24 +277,20 @@ impl State {
         }
     }
 
-    /// The next watcher that needs a proof, with its span, its next revision, and the view to read.
-    fn begin_proof(&mut self) -> Option<(WatcherId, Span, u64, Arc<View>)> {
-        loop {
-            let (id, from) = self.unproven.pop_front()?;
-            let Some(watcher) = self.watchers.get_mut(&id) else {
-                continue;
-            };
-            let Some(view) = self.latest.clone() else {
-                watcher.wake(Woken {
-                    id,
-                    from,
-                    proof: None,
-                });
-                continue;
-            };
-            watcher.standing = Standing::Proving(None);
-            return Some((id, watcher.span.clone(), from, view));
+    fn next_unproven(&mut self) -> Option<(Span, Vec<(WatcherId, u64)>)> {
+        self.unproven_watchers
+            .remove_entry(&self.unproven.pop_front()?)
+    }
+
+    /// The view that the proof of a watcher reads. Without one the watcher is woken, and ends.
+    fn begin_proof(&mut self, id: WatcherId, from: u64) -> Option<Arc<View>> {
+        let watcher = self.watchers.get_mut(&id)?;
+        watcher.standing = Standing::Proving(None);
+        if self.latest.is_none() {
+            let proof = None;
+            watcher.wake(Woken { id, from, proof });
         }
+        self.latest.clone()
     }
 
     /// The proof has read a view of this revision. The index has covered all later ones, which may have
@@ -399,8 +405,27 @@ impl Subscription {
     }
 
     /// Orders the proof for a due watcher whose next revision was dropped. It is woken with the outcome.
-    pub(crate) fn prove(&self, id: WatcherId, next: u64) {
-        self.hub.state.lock().unproven.push_back((id, next));
+    /// A short proof does not wait behind long ones.
+    pub(crate) fn prove(&self, id: WatcherId, span: &Span, next: u64) {
+        let mut state = self.hub.state.lock();
+        if let Some(view) = &state.latest
+            && let Some(resumed) = Steps::at_most(SHORT_PROOF_STEPS).run(async |steps| {
+                Proofs::default()
+                    .resume(&view.store, span, next, steps)
+                    .await
+            })
+        {
+            let revision = view.store.revision();
+            return state.end_proof(id, resumed, revision);
+        }
+        if !state.unproven_watchers.contains_key(span) {
+            state.unproven.push_back(span.clone());
+        }
+        state
+            .unproven_watchers
+            .entry(span.clone())
+            .or_default()
+            .push((id, next));
         self.hub.proof_wanted.notify_one();
     }
 

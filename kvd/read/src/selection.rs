@@ -5,6 +5,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::vec::IntoIter;
 
+use bytes::Bytes;
 use kvd_api::span::Span;
 use kvd_store::history::{Item, Keys, NotKept};
 use kvd_store::view::View;
@@ -42,7 +43,8 @@ pub(crate) enum Cursor<'a> {
     Changed {
         before: Peekable<Keys<'a>>,
         put: Peekable<IntoIter<Item<'a>>>,
-        deleted: Vec<&'a Span>,
+        /// The parts of the span that no step has deleted.
+        parts: Peekable<IntoIter<Span>>,
     },
     Backwards {
         selection: &'a Selection,
@@ -80,18 +82,14 @@ impl Selection {
     /// The view does not have the revision.
     pub async fn count(&self, counts: &Counts, pace: &mut impl Pace) -> Result<u64, NotKept> {
         let (put, deleted) = self.changes(pace).await?;
-        if deleted.is_empty() {
-            let before = counts.count(&self.view.store, &self.span, self.revision, pace);
-            let created = put
-                .iter()
-                .filter(|item| item.create_revision > self.revision)
-                .count();
-            return Ok(before.await? + created as u64);
-        }
-        let mut cursor = self.cursor(pace).await?;
-        let mut count = 0;
-        while cursor.next(pace).await.is_some() {
-            count += 1;
+        let created = put
+            .iter()
+            .filter(|item| item.create_revision > self.revision);
+        let mut count = created.count() as u64;
+        for part in parts_of(&self.span, deleted) {
+            count += counts
+                .count(&self.view.store, &part, self.revision, pace)
+                .await?;
         }
         Ok(count)
     }
@@ -132,7 +130,7 @@ impl Selection {
         Ok(Cursor::Changed {
             before: before.peekable(),
             put: put.into_iter().peekable(),
-            deleted,
+            parts: parts_of(&self.span, deleted).into_iter().peekable(),
         })
     }
 
@@ -176,6 +174,34 @@ impl Selection {
     }
 }
 
+/// What is left of a span without some others that overlap it, in order.
+fn parts_of(span: &Span, mut without: Vec<&Span>) -> Vec<Span> {
+    let key_after = |span: &Span| match span {
+        Span::Key(key) => Some(Bytes::from([key, &[0][..]].concat())),
+        Span::Between { end, .. } => Some(end.clone()),
+        Span::From(_) => None,
+    };
+    without.sort_unstable_by_key(|other| other.start());
+    let (mut parts, mut rest) = (Vec::new(), span.clone());
+    for other in without {
+        let (start, end) = (rest.start().clone(), other.start().clone());
+        parts.extend((start < end).then(|| Span::Between {
+            start: start.clone(),
+            end,
+        }));
+        let Some(start) = key_after(other).map(|key| key.max(start)) else {
+            return parts;
+        };
+        rest = match key_after(span) {
+            Some(end) if start < end => Span::Between { start, end },
+            Some(_) => return parts,
+            None => Span::From(start),
+        };
+    }
+    parts.push(rest);
+    parts
+}
+
 impl<'a> Cursor<'a> {
     #[inline]
     pub(crate) async fn next(&mut self, pace: &mut impl Pace) -> Option<Item<'a>> {
@@ -192,11 +218,7 @@ impl<'a> Cursor<'a> {
     fn step(&mut self) -> Option<Option<Item<'a>>> {
         match self {
             Cursor::Forwards(keys) => keys.next().map(|(_, item)| item),
-            Cursor::Changed {
-                before,
-                put,
-                deleted,
-            } => {
+            Cursor::Changed { before, put, parts } => {
                 let Some((key, old)) = before.peek().copied() else {
                     return put.next().map(Some);
                 };
@@ -204,7 +226,12 @@ impl<'a> Cursor<'a> {
                 if new.is_none_or(|new| new.key == key) {
                     before.next();
                 }
-                Some(new.or(old.filter(|_| !deleted.iter().any(|span| span.contains(key)))))
+                while parts
+                    .next_if(|part| part.start() <= key && !part.contains(key))
+                    .is_some()
+                {}
+                let has_stayed = parts.peek().is_some_and(|part| part.contains(key));
+                Some(new.or(old.filter(|_| has_stayed)))
             }
             Cursor::Backwards {
                 selection,

@@ -15,7 +15,9 @@ use rand::RngExt as _;
 
 use self::model::{Change, Model, Row};
 use crate::pages::{self, Work};
-use crate::{Counts, Events, Filter, List, Order, Proofs, Selection, SortBy, Steps, WatchIndex};
+use crate::{
+    Counts, Events, Filter, List, Order, Proofs, Selection, SortBy, Steps, WatchIndex, Written,
+};
 
 fn at_once<T>(work: impl AsyncFnOnce(&mut Steps) -> T) -> T {
     Steps::at_most(usize::MAX).run(work).unwrap()
@@ -71,6 +73,46 @@ fn read(list: &List) -> (Vec<Row>, bool) {
         }
         (rows, cursor.is_cut())
     })
+}
+
+/// The same selection after steps of a transaction that have deleted these spans.
+fn after_deleting(mut selection: Selection, spans: impl IntoIterator<Item = Span>) -> Selection {
+    for span in spans {
+        selection.written = Some(Written::new(span, false, selection.written).into());
+    }
+    selection
+}
+
+#[test]
+fn list_lacks_what_earlier_steps_have_deleted() {
+    after_each_step(|model| {
+        let (range, revision) = (model.range(), model.kept_revision());
+        let mut deleted = vec![Span::from(&model.range()), Span::from(&model.range())];
+        deleted.push(Span::Key(model.key()));
+        deleted.extend(model.pick(&[true, false]).then(|| Span::From(model.key())));
+        let mut expected = model.rows(&range, revision);
+        expected.retain(|row| !deleted.iter().any(|span| span.contains(&row.key)));
+        let selection = after_deleting(selection(model, &range, revision), deleted);
+        let count = at_once(async |steps| selection.count(&Counts::default(), steps).await);
+        assert_eq!(count, Ok(expected.len() as u64));
+        assert_eq!(read(&whole_list(selection, u64::MAX)).0, expected);
+    });
+}
+
+#[test]
+fn count_after_deletions_does_not_walk_through_the_keys() {
+    let mut model = Model::new(0);
+    model.fill("a", 0..5_000);
+    let all = selection(
+        &model,
+        &KeyRange::Prefix("a0".into()),
+        model.store.revision(),
+    );
+    let deleted = ["a0123", "a02"].map(|prefix| Span::prefix(prefix.into()));
+    let selection = after_deleting(all, deleted);
+    let count =
+        Steps::at_most(20).run(async |steps| selection.count(&Counts::default(), steps).await);
+    assert_eq!(count, Some(Ok(3_990)));
 }
 
 #[test]

@@ -9,6 +9,7 @@ mod range;
 mod report;
 mod translate;
 
+use std::pin::pin;
 use std::sync::Arc;
 
 use kvd_account::TimeSlice;
@@ -36,9 +37,8 @@ const FEW_COMPARISONS: usize = 128;
 
 pub(crate) async fn range(call: &Call, request: RangeRequest) -> Result<Answer, Status> {
     let view = range::select(call, &request).await?.view;
-    Report::new(call, Outcome::of_view(view, Vec::new()))
-        .range(&request, true)
-        .await
+    let mut report = Report::new(call, Outcome::of_view(view, Vec::new()));
+    call.walk(pin!(report.range(&request, true))).await
 }
 
 pub(crate) async fn put(call: &Call, request: PutRequest) -> Result<Answer, Status> {
@@ -60,7 +60,8 @@ async fn nested_put(call: &Call, request: PutRequest) -> Result<Answer, Status> 
 pub(crate) async fn delete(call: &Call, request: DeleteRangeRequest) -> Result<Answer, Status> {
     let txn = NestedTxn::of(vec![translate::delete(&request)?]);
     let outcome = write(call, txn, request.encoded_len()).await?;
-    Report::new(call, outcome).delete(&request, true).await
+    let mut report = Report::new(call, outcome);
+    call.walk(pin!(report.delete(&request, true))).await
 }
 
 pub(crate) async fn txn(call: &Call, request: TxnRequest) -> Result<Answer, Status> {
@@ -70,7 +71,8 @@ pub(crate) async fn txn(call: &Call, request: TxnRequest) -> Result<Answer, Stat
     } else {
         read(call, txn, translate::is_serializable(&request)).await?
     };
-    Report::new(call, outcome).txn(&request, true).await
+    let mut report = Report::new(call, outcome);
+    call.walk(pin!(report.txn(&request, true))).await
 }
 
 /// Memory is freed in the background, so `physical` changes nothing.

@@ -1,5 +1,7 @@
 //! The service `Maintenance`: alarms, status and hashes.
 
+use std::pin::pin;
+
 use bytes::Bytes;
 use kvd_account::TimeSlice;
 use kvd_api::etcd::{Alarm, EtcdChange};
@@ -196,12 +198,13 @@ fn shortages(standing: &Standing, memory: &MemoryStatus) -> Vec<String> {
 }
 
 pub(crate) async fn hash(call: &Call, _: Empty) -> Result<Answer, Status> {
-    let HashKvResponse { header, hash, .. } = hash_at(call, 0).await?;
+    let HashKvResponse { header, hash, .. } = call.walk(pin!(hash_at(call, 0))).await?;
     Ok(call.answer(&HashResponse { header, hash }))
 }
 
 pub(crate) async fn hash_kv(call: &Call, request: HashKvRequest) -> Result<Answer, Status> {
-    Ok(call.answer(&hash_at(call, request.revision).await?))
+    let hashed = call.walk(pin!(hash_at(call, request.revision))).await?;
+    Ok(call.answer(&hashed))
 }
 
 /// A CRC-32 of this node's keys at a revision, with their values, versions and leases.

@@ -179,7 +179,7 @@ impl Stream<'_> {
                 self.remove(id);
                 return self.send(response).await;
             }
-            Served::Unproven => self.subscription.prove(id, watcher.next),
+            Served::Unproven => self.subscription.prove(id, &watcher.span, watcher.next),
             Served::Partly => self.round.push_back(id),
             Served::Wholly if self.subscription.park(id, watcher.next, rights) => {}
             Served::Wholly => self.later.push(id),

@@ -6,8 +6,8 @@ use std::time::Duration;
 use futures_util::stream::iter;
 use h2::Reason;
 use kvd_etcd_proto::{
-    Compare, DeleteRangeRequest, DeleteRangeResponse, Method, RangeRequest, RangeResponse,
-    SortOrder, TxnRequest, TxnResponse, WatchCreateRequest,
+    Compare, DeleteRangeRequest, DeleteRangeResponse, Empty, Method, RangeRequest, RangeResponse,
+    RequestOp, SortOrder, SortTarget, TxnRequest, TxnResponse, WatchCreateRequest,
 };
 use tokio::io::{AsyncWriteExt as _, DuplexStream};
 use tonic::Status;
@@ -91,6 +91,46 @@ fn only_a_read_that_is_ended_within_a_message_gets_the_code_for_overload() {
             Reason::INTERNAL_ERROR,
         ];
         assert_eq!(ends.map(reason), expected.map(Some));
+    });
+}
+
+#[test]
+fn long_walk_is_ended_alone_if_its_view_keeps_too_much() {
+    with_server(async |server| {
+        let client = server.client();
+        fill(&client, "k", 50_000, "".into()).await;
+        let sort = RangeRequest {
+            sort_order: SortOrder::Descend as i32,
+            sort_target: SortTarget::Mod as i32,
+            limit: 1,
+            ..prefixed("k")
+        };
+        let txn = TxnRequest {
+            success: vec![RequestOp {
+                request_range: Some(sort.clone().into()),
+                ..RequestOp::default()
+            }],
+            ..TxnRequest::default()
+        };
+        let account = server.1.clone();
+        let ending = tokio::spawn(async move {
+            loop {
+                account.end_views(u64::MAX);
+                // A second order would close the connection of a stream that has not ended yet.
+                for _ in 0..8 {
+                    tokio::task::yield_now().await;
+                }
+            }
+        });
+        let ends = [
+            client.call::<Empty>(Method::Range, sort).await,
+            client.call::<Empty>(Method::Txn, txn).await,
+            client.call::<Empty>(Method::Hash, Empty {}).await,
+        ];
+        ending.abort();
+        for ended in ends {
+            assert!(ended.unwrap_err().message().contains("memory is short"));
+        }
     });
 }
 

@@ -78,6 +78,41 @@ fn stream_goes_on_during_a_proof_and_a_later_cut_does_not_undo_it() {
 }
 
 #[test]
+fn short_proof_does_not_wait_behind_long_ones_and_equal_ones_go_together() {
+    const LONG: i64 = 20;
+    let node = FakeNode::new();
+    let store = node.store.clone();
+    with_server_of(node, async |server| {
+        let client = server.client();
+        fill(&client, "quiet/", 20_000, "".into()).await;
+        let start = put(&client, "busy", "").await;
+        cut(&store, put(&client, "busy", "").await);
+        put(&client, "quiet/new", "").await;
+        let request = |key: &'static str, range_end: String| WatchRequest {
+            create_request: Some(WatchCreateRequest {
+                key: key.into(),
+                range_end: range_end.into(),
+                ..from(start)
+            }),
+            ..WatchRequest::default()
+        };
+        let long = (0..LONG).map(|number| request("quiet/", format!("r{number}")));
+        let mut watching = Watching::open(&client).await;
+        long.for_each(|request| watching.send(request));
+        watching.send(request("quiet/new", String::new()));
+        watching.send(request("quiet/", format!("r{}", LONG / 2)));
+        let mut served = Vec::new();
+        while served.len() < LONG as usize + 2 {
+            let answer = watching.next().await;
+            served.extend(answer.events.iter().map(|_| answer.watch_id));
+        }
+        let place = |id| served.iter().position(|other| *other == id).unwrap();
+        assert!(place(LONG) < place(LONG / 2), "{served:?}");
+        assert!(place(LONG + 1) < place(LONG - 1), "{served:?}");
+    });
+}
+
+#[test]
 fn quiet_watcher_hears_of_the_revision_and_outlives_a_compaction() {
     with_server(async |server| {
         let client = server.client();

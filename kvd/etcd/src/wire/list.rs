@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use kvd_account::{Charge, Holder, Kind, TimeSlice};
+use kvd_account::{Building, Holder, Kind, TimeSlice};
 use kvd_etcd_proto::json::Json;
 use kvd_etcd_proto::{LeaseId, Permission};
 use kvd_store::history::Kept;
@@ -116,15 +116,16 @@ pub(crate) struct Lister {
 pub(super) struct Room {
     holder: Arc<Holder>,
     used: usize,
-    /// Taken when the lists cease to be short.
-    slice: Option<Charge>,
+    /// Taken when the lists cease to be short. The client cannot read them while later ones are measured.
+    slice: Option<Building>,
 }
 
 impl Room {
     fn take(&mut self, bytes: usize) -> bool {
         let used = self.used + bytes;
         if (SHORT_BYTES..=SLICE_BYTES).contains(&used) && self.slice.is_none() {
-            self.slice = self.holder.try_charge(Kind::Answer, SLICE_BYTES);
+            let has_room = self.holder.may_take(Kind::Answer, SLICE_BYTES);
+            self.slice = has_room.then(|| self.holder.build(SLICE_BYTES));
         }
         let fits = used < SHORT_BYTES || used <= SLICE_BYTES && self.slice.is_some();
         if fits {
@@ -330,5 +331,38 @@ impl<'a> Out<'a> {
                 element.write_json(self.buffer);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kvd_account::{Account, Listener};
+
+    use super::*;
+
+    /// Takes a minute, after which the node needs room.
+    struct Tedious(Arc<Account>);
+
+    impl List for Tedious {
+        fn write<'a>(&'a self, out: &'a mut Out<'_>) -> BoxFuture<'a, Result<bool, Status>> {
+            Box::pin(async {
+                out.push(&"x".repeat(2 * SHORT_BYTES)).await?;
+                self.0.tick(0, 60_000);
+                self.0.end_slow_readers();
+                Ok(false)
+            })
+        }
+    }
+
+    #[tokio::test]
+    async fn client_is_no_slow_reader_while_the_node_measures_its_list() {
+        let account = Arc::<Account>::default();
+        let holder = account.connect(Listener::Etcd);
+        let mut lister = Lister::new(Encoding::Protobuf, holder.clone());
+        let listed = lister
+            .list(Field::repeated(1, "keys"), Tedious(account))
+            .await;
+        assert_eq!(listed.unwrap().count, 1);
+        assert!(!holder.is_ended());
     }
 }

@@ -212,15 +212,15 @@ impl Sink {
 
 /// Runs the work of a call until the node needs its memory. Clients repeat a read, and resume a
 /// watch, after this status.
-pub(crate) async fn unless_ended(
+pub(crate) async fn unless_ended<T>(
     holder: &Holder,
-    work: impl Future<Output = Result<(), Status>>,
-) -> Result<(), Status> {
+    work: impl Future<Output = Result<T, Status>>,
+) -> Result<T, Status> {
     tokio::select! {
         biased;
         done = work => done,
         () = holder.ended() => Err(Status::unavailable(
-            "kvd: memory is short, and the answer to this call was read too slowly",
+            "kvd: memory is short, and the answer to this call took too long to build or to read",
         )),
     }
 }

@@ -6,6 +6,7 @@
 mod events;
 
 use std::convert::Infallible;
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::{Extension, Path, RawQuery};
@@ -13,12 +14,13 @@ use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use axum::response::{IntoResponse as _, Response as HttpResponse};
 use futures_util::stream;
 use kvd_api::auth::Principal;
+use kvd_api::cause::{Cause, Limit};
 use kvd_api::command::{KeyRange, RangeQuery};
 use kvd_api::history::{Changes, Position, WatchQuery};
 use kvd_api::protocol::{Consistency, Refusal, Request, Response};
 use kvd_etcd::Phase;
 
-use self::events::Events;
+use self::events::{Events, KEEP_ALIVE};
 use super::authors::Authors;
 use super::caller::Proofs;
 use super::conditions::{Parsed, flag, number, parameters, unknown};
@@ -30,6 +32,9 @@ const EVENT_STREAM: &str = "text/event-stream";
 /// How long the node waits for changes until it answers without any. The certificate and the token
 /// of a quiet watcher are checked this often.
 const WAIT_MS: u32 = 4_000;
+
+/// How often a watch looks for changes while the node has no slot for it to wait in.
+const WITHOUT_SLOT_PAUSE: Duration = Duration::from_millis(500);
 
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 
@@ -208,6 +213,13 @@ async fn next_part(
         Ok((changes, authors)) => {
             watcher.query.from = changes.next;
             Some((Ok(watcher.events.take(&changes, &authors)), Some(watcher)))
+        }
+        // Another watcher has taken its slot between two requests. This one has begun, and so goes on.
+        Err(Response::Refused(refusal))
+            if refusal.cause() == Some(Cause::Overloaded(Limit::Watchers)) =>
+        {
+            tokio::time::sleep(WITHOUT_SLOT_PAUSE).await;
+            Some((Ok(KEEP_ALIVE.to_owned()), Some(watcher)))
         }
         Err(Response::Refused(refusal)) => Some((Ok(watcher.events.refuse(&refusal)), None)),
         Err(_) => None,

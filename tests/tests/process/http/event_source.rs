@@ -1,6 +1,7 @@
 //! Tests HTTP watches as an `EventSource` reads them: it continues after the last id that it got.
 
-use kvd_tests::{Cluster, HttpEvent, eventually, http_events, http_request};
+use kvd::kv::command::KeyRange;
+use kvd_tests::{Cluster, HttpEvent, RawClient, eventually, http_events, http_request};
 
 fn connect(
     cluster: &Cluster,
@@ -77,6 +78,24 @@ fn stop_of_the_node_ends_the_stream_with_its_reason() {
     named(events.next(), "position");
     cluster.nodes[0].stop();
     assert!(named(events.next(), "end").data.contains("stopping"));
+}
+
+#[test]
+fn watch_that_has_begun_goes_on_while_others_have_all_slots() {
+    let builder = Cluster::builder().nodes(1);
+    let cluster = builder.set("limits", "watchers", 1).build();
+    let first = cluster.kvctl_line("set k 1 -o json").json()["revision"].as_u64();
+    let mut other = RawClient::connect(&cluster.nodes[0]);
+    other.watch(KeyRange::Key("quiet".into()), first.unwrap());
+    other.assert_all_wait();
+    let path = format!("/watch/k?rev={}", first.unwrap());
+    let mut events = http_events(cluster.nodes[0].http, &path, &[]).expect("a stream");
+    assert_eq!(events.next().unwrap().id, first.map(|id| id.to_string()));
+    let second = cluster.kvctl_line("set k 2 -o json").json();
+    assert_eq!(
+        events.next().unwrap().id,
+        Some(second["revision"].to_string())
+    );
 }
 
 /// An `EventSource` would never connect again after status 503.

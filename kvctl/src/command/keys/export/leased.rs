@@ -107,7 +107,7 @@ impl Leased {
         if self.keys > self.left_out {
             printer.note("note: the cluster has keys with leases; an export has no leases, so an import makes such keys permanent");
         } else if self.unlisted_after.is_some() {
-            printer.note("note: the cluster has many leases; an export has no leases, so an import makes their keys permanent");
+            printer.note("note: the cluster has many leases; if they have keys, an import makes those permanent, because an export has no leases");
         }
     }
 }

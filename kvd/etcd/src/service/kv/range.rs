@@ -236,7 +236,6 @@ impl Selected {
         out.charge_batch(0);
         let is_cut = sorted.is_cut;
         if let Some(kept) = self.kept.as_ref().filter(|_| !is_sent) {
-            sorted.charge = self.holder.charge(Kind::Answer, sorted.charge.bytes());
             *kept.lock() = Some(sorted);
         } else {
             sorted.free(out.time_slice).await;

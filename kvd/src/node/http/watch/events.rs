@@ -10,7 +10,7 @@ use kvd_client::text::json;
 use crate::node::http::authors::Authors;
 
 /// A comment, which shows proxies and clients that the connection lives.
-const KEEP_ALIVE: &str = ":\n\n";
+pub(super) const KEEP_ALIVE: &str = ":\n\n";
 
 /// Milliseconds until an `EventSource` connects again after passing trouble.
 const RETRY_MS: u32 = 1_000;
