@@ -148,9 +148,9 @@ mod tests {
             })
         };
         let very_long: Vec<_> = (0..LONG_WALKS_MAX).map(|_| walk(50_000)).collect();
-        while LONG_WALKS.with(|places| places.available_permits() > 0) {
-            tokio::task::yield_now().await;
-        }
+        // They take their places meanwhile.
+        walk(SHORT_WALK_LOOKS - 1).await.unwrap();
+        walk(SHORT_WALK_LOOKS - 1).await.unwrap();
         walk(2 * SHORT_WALK_LOOKS).await.unwrap();
         assert!(very_long.iter().all(|walk| !walk.is_finished()));
     }

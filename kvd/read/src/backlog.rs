@@ -6,11 +6,12 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use futures_util::StreamExt as _;
 use futures_util::stream::{AbortHandle, Abortable, FuturesUnordered};
-use kvd_account::{Account, Charge, SMALL_ANSWER_BYTES};
+use kvd_account::{Account, Charge, Holder, SMALL_ANSWER_BYTES};
 use kvd_api::protocol::Response;
 
 use crate::answer_bytes;
@@ -137,18 +138,9 @@ impl<T: AsMut<Charge>> Backlog<T> {
             if let Some(room) = room {
                 *first.as_mut() = room;
             } else if needs_room || first.as_mut().holder().is_behind() {
-                let (holder, bytes) = (first.as_mut().holder().clone(), *bytes);
-                let wait: Wait = Box::pin(tokio::task::unconstrained(async move {
-                    holder.caught_up().await;
-                    (
-                        id,
-                        if needs_room {
-                            Some(holder.reserve(bytes).await)
-                        } else {
-                            None
-                        },
-                    )
-                }));
+                let wait = wait_for_turn(id, first.as_mut().holder().clone(), *bytes);
+                // A turn of the caller may take any number of them.
+                let wait: Wait = Box::pin(tokio::task::unconstrained(wait));
                 let (wait, handle) = futures_util::future::abortable(wait);
                 lane.wait = Some(handle);
                 self.waits.push(wait);
@@ -187,17 +179,10 @@ impl<T: AsMut<Charge>> Backlog<T> {
     /// Takes some of the requests that wait for room.
     pub fn take_large_if(&mut self, is_taken: impl Fn(&T) -> bool) -> Vec<T> {
         let mut taken = Vec::new();
-        for (_, lane) in self
-            .lanes
-            .iter_mut()
-            .filter(|((_, needs_room), _)| *needs_room)
-        {
-            while let Some(place) = lane
-                .requests
-                .iter()
-                .position(|(request, _)| is_taken(request))
-            {
-                taken.extend(lane.requests.remove(place).map(|(request, _)| request));
+        let lanes = self.lanes.iter_mut();
+        for (_, Lane { requests, .. }) in lanes.filter(|((_, needs_room), _)| *needs_room) {
+            while let Some(place) = requests.iter().position(|(request, _)| is_taken(request)) {
+                taken.extend(requests.remove(place).map(|(request, _)| request));
             }
         }
         taken
@@ -215,6 +200,15 @@ impl<T: AsMut<Charge>> Backlog<T> {
         let mut lanes = std::mem::take(&mut self.lanes);
         let requests = lanes.values_mut().flat_map(|lane| lane.requests.drain(..));
         requests.map(|(request, _)| request).collect()
+    }
+}
+
+async fn wait_for_turn(id @ (_, needs_room): LaneId, holder: Arc<Holder>, bytes: usize) -> Turn {
+    holder.caught_up().await;
+    if needs_room {
+        (id, Some(holder.reserve(bytes).await))
+    } else {
+        (id, None)
     }
 }
 

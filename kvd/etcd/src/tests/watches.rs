@@ -78,6 +78,24 @@ fn stream_goes_on_during_a_proof_and_a_later_cut_does_not_undo_it() {
 }
 
 #[test]
+fn change_during_a_proof_is_not_lost() {
+    let node = FakeNode::new();
+    let store = node.store.clone();
+    with_server_of(node, async |server| {
+        let client = server.client();
+        fill(&client, "quiet/", 60_000, "".into()).await;
+        let start = put(&client, "busy", "").await;
+        cut(&store, put(&client, "busy", "").await);
+        let mut watching = Watching::open(&client).await;
+        watching.create("quiet/", from(start)).await;
+        let first = put(&client, "quiet/new", "").await;
+        put(&client, "busy", "").await;
+        let events = watching.next().await.events;
+        assert_eq!(events[0].kv.as_ref().unwrap().mod_revision, first);
+    });
+}
+
+#[test]
 fn short_proof_does_not_wait_behind_long_ones_and_equal_ones_go_together() {
     const LONG: i64 = 20;
     let node = FakeNode::new();
