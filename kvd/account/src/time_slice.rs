@@ -18,15 +18,16 @@ const STEPS_PER_LOOK: u32 = 64;
 /// Looks at the clock after which a walk is long: about one slice of the quickest steps.
 const SHORT_WALK_LOOKS: u32 = 256;
 
-/// Looks after which a long walk queues again: a million steps. Otherwise a few could keep out all others.
-const TURN_LOOKS: u32 = 16_384;
+/// Looks after which a walk is very long: a million steps. Such walks have their own queue, so that a
+/// few of them do not keep out all others.
+const LONG_WALK_LOOKS: u32 = 16_384;
 
-/// Long walks that run at a time. With equal turns for all, none would end before its client gives up.
+/// Walks of each queue that run at a time. With equal turns for all, none would end before its client gives up.
 const LONG_WALKS_MAX: usize = 4;
 
 thread_local! {
-    /// Fair, so the oldest walk goes first.
-    static LONG_WALKS: Arc<Semaphore> = Arc::new(Semaphore::new(LONG_WALKS_MAX));
+    /// The queues of long walks and of very long ones. They are fair, so the oldest walk goes first.
+    static WALKS: [Arc<Semaphore>; 2] = [LONG_WALKS_MAX; 2].map(|places| Semaphore::new(places).into());
     /// The part of the present slice that is used.
     static USED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
     /// When the present slice began. The lock is the queue for the next one, and is fair.
@@ -81,10 +82,11 @@ impl TimeSlice {
     /// As [`TimeSlice::step`], after work that may have taken a whole slice.
     pub async fn long_step(&mut self) {
         USED.set(USED.get() + self.looked_at.elapsed());
-        self.looks = self.looks.map(|looks| (looks + 1) % TURN_LOOKS);
-        if self.looks == Some(SHORT_WALK_LOOKS) {
+        self.looks = self.looks.map(|looks| looks.saturating_add(1));
+        if let Some(looks @ (SHORT_WALK_LOOKS | LONG_WALK_LOOKS)) = self.looks {
             self.place = None;
-            let place = Box::pin(LONG_WALKS.with(Arc::clone).acquire_owned()).await;
+            let queue = WALKS.with(|queues| queues[usize::from(looks == LONG_WALK_LOOKS)].clone());
+            let place = Box::pin(queue.acquire_owned()).await;
             self.place = Some(place.expect("nobody closes the queue"));
         }
         if USED.get() >= SLICE {
@@ -112,15 +114,14 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test]
-    async fn oldest_long_walks_end_before_the_newest_go_on() {
-        const LOOKS: usize = 2 * SHORT_WALK_LOOKS as usize;
+    /// Runs equal walks, and returns the share of all work that is done when the first one ends.
+    async fn share_at_first_end(walks: usize, length: u32) -> f64 {
         let looks = Arc::new(AtomicUsize::new(0));
         let walk = |_| {
             let looks = looks.clone();
             tokio::spawn(async move {
                 let mut time_slice = TimeSlice::begin_walk();
-                for _ in 0..LOOKS {
+                for _ in 0..length {
                     time_slice.long_step().await;
                     tokio::task::yield_now().await;
                     looks.fetch_add(1, Ordering::Relaxed);
@@ -128,12 +129,14 @@ mod tests {
                 looks.load(Ordering::Relaxed)
             })
         };
-        let ends = futures_util::future::try_join_all((0..40).map(walk)).await;
-        let first_end = ends.unwrap().into_iter().min().unwrap();
-        assert!(
-            first_end <= (40 + LONG_WALKS_MAX) * LOOKS / 2,
-            "{first_end}"
-        );
+        let ends = futures_util::future::try_join_all((0..walks).map(walk)).await;
+        ends.unwrap().into_iter().min().unwrap() as f64 / looks.load(Ordering::Relaxed) as f64
+    }
+
+    #[tokio::test]
+    async fn oldest_long_walks_end_before_the_newest_go_on() {
+        assert!(share_at_first_end(40, 2 * SHORT_WALK_LOOKS).await <= 0.55);
+        assert!(share_at_first_end(12, 3 * LONG_WALK_LOOKS).await < 0.6);
     }
 
     #[tokio::test]

@@ -10,7 +10,8 @@
 //! A change of the rights makes all watchers due, and each checks its right in the view that it
 //! reads.
 
-use std::collections::{HashMap, HashSet, VecDeque};
+use std::collections::hash_map::Entry;
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -63,10 +64,10 @@ struct State {
     latest: Option<Arc<View>>,
     watchers: HashMap<WatcherId, Watcher>,
     index: WatchIndex,
-    /// The spans that wait for a proof, the oldest first.
-    unproven: VecDeque<Span>,
-    /// Their watchers, each with its next revision.
-    unproven_watchers: HashMap<Span, Vec<(WatcherId, u64)>>,
+    /// The watchers that have asked for a proof, the oldest first.
+    unproven: VecDeque<WatcherId>,
+    /// Those that still wait, by their span, each with its next revision.
+    unproven_by_span: HashMap<Span, BTreeMap<WatcherId, u64>>,
     last_id: WatcherId,
     subscriptions: usize,
     /// Since when the node refuses to wait for changes, because it gets none.
@@ -277,9 +278,21 @@ impl State {
         }
     }
 
-    fn next_unproven(&mut self) -> Option<(Span, Vec<(WatcherId, u64)>)> {
-        self.unproven_watchers
-            .remove_entry(&self.unproven.pop_front()?)
+    fn queue_proof(&mut self, id: WatcherId, span: &Span, next: u64) {
+        self.unproven.push_back(id);
+        self.unproven_by_span
+            .entry(span.clone())
+            .or_default()
+            .insert(id, next);
+    }
+
+    /// The span of the oldest watcher that waits for a proof, with all its watchers that do.
+    fn next_unproven(&mut self) -> Option<(Span, BTreeMap<WatcherId, u64>)> {
+        let mut oldest_first = std::iter::from_fn(|| self.unproven.pop_front());
+        oldest_first.find_map(|id| {
+            self.unproven_by_span
+                .remove_entry(&self.watchers.get(&id)?.span)
+        })
     }
 
     /// The view that the proof of a watcher reads. Without one the watcher is woken, and ends.
@@ -315,8 +328,16 @@ impl State {
     }
 
     fn remove(&mut self, id: WatcherId) {
-        if let Some(watcher) = self.watchers.remove(&id) {
-            self.index.remove(&watcher.span, id);
+        let Some(Watcher { span, .. }) = self.watchers.remove(&id) else {
+            return;
+        };
+        self.index.remove(&span, id);
+        // Nobody would be charged with the span any more.
+        if let Entry::Occupied(mut equal) = self.unproven_by_span.entry(span) {
+            equal.get_mut().remove(&id);
+            if equal.get().is_empty() {
+                equal.remove();
+            }
         }
     }
 }
@@ -418,14 +439,7 @@ impl Subscription {
             let revision = view.store.revision();
             return state.end_proof(id, resumed, revision);
         }
-        if !state.unproven_watchers.contains_key(span) {
-            state.unproven.push_back(span.clone());
-        }
-        state
-            .unproven_watchers
-            .entry(span.clone())
-            .or_default()
-            .push((id, next));
+        state.queue_proof(id, span, next);
         self.hub.proof_wanted.notify_one();
     }
 
@@ -500,5 +514,29 @@ impl Drop for Subscription {
         let mut state = self.hub.state.lock();
         state.subscriptions -= 1;
         self.ids.iter().for_each(|id| state.remove(*id));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use kvd_api::auth::{Principal, Role};
+
+    use super::*;
+
+    #[test]
+    fn watcher_that_ends_before_its_proof_leaves_no_key_behind() {
+        let (mut state, key) = (State::default(), Bytes::from(vec![1; 100]));
+        let slot = Account::default().add_watcher(Principal::new(Role::Admin, "").borrowed(), 1);
+        let watcher = Watcher {
+            span: Span::From(key.clone()),
+            mailbox: Arc::default(),
+            standing: Standing::Due,
+            _slot: slot.unwrap(),
+        };
+        state.queue_proof(1, &watcher.span, 1);
+        state.watchers.insert(1, watcher);
+        state.remove(1);
+        assert!(key.is_unique());
     }
 }

@@ -134,6 +134,33 @@ fn long_walk_is_ended_alone_if_its_view_keeps_too_much() {
     });
 }
 
+#[test]
+fn sorts_that_wait_take_no_memory() {
+    with_server(async |server| {
+        let client = server.client();
+        fill(&client, "k", 20_000, "".into()).await;
+        let sort = RangeRequest {
+            sort_order: SortOrder::Descend as i32,
+            sort_target: SortTarget::Mod as i32,
+            limit: 1_025,
+            ..prefixed("k")
+        };
+        let ask = |_| client.call::<RangeResponse>(Method::Range, sort.clone());
+        let mut most_bytes = 0;
+        let sample = async {
+            loop {
+                most_bytes = most_bytes.max(server.1.held(kvd_account::Kind::Answer));
+                tokio::task::yield_now().await;
+            }
+        };
+        tokio::select! {
+            answers = futures_util::future::try_join_all((0..20).map(ask)) => drop(answers.unwrap()),
+            () = sample => {}
+        }
+        assert!(most_bytes < 8 * 16 * 20_000, "{most_bytes}");
+    });
+}
+
 /// The list has more keys than one batch of a sort.
 #[test]
 fn sorted_lists_that_nobody_reads_do_not_hold_up_another_one() {

@@ -10,6 +10,7 @@ use kvd_etcd_proto::{
 };
 use kvd_read::{Order, Selection, SortBy, Sorted};
 use parking_lot::Mutex;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tonic::Status;
 
 use super::translate;
@@ -27,6 +28,7 @@ pub(super) struct Selected {
     shows_values: bool,
     /// The holder of the connection.
     holder: Arc<Holder>,
+    large_sorts: Arc<Semaphore>,
     /// Keeps the sorted keys from their measurement until they are sent. Only an answer with one list
     /// can: an earlier list might wait for this memory.
     kept: Option<Mutex<Option<Sorted>>>,
@@ -74,7 +76,7 @@ pub(crate) async fn range_stream(
     };
     let mut sorted = None;
     if let Some(bytes) = selected.list.sort_bytes().filter(|_| wanted > 0) {
-        let keys = sorted.insert(selected.sort(bytes, &mut TimeSlice::begin()).await?);
+        let keys = sorted.insert(selected.sort(bytes, &mut TimeSlice::begin()).await?.0);
         keys.charge = sink.holder.charge(Kind::Request, keys.charge.bytes());
     }
     let mut time_slice = TimeSlice::begin();
@@ -185,6 +187,7 @@ impl Selected {
             },
             shows_values: !request.keys_only,
             holder: call.holder.clone(),
+            large_sorts: call.shared.large_sorts.clone(),
             kept: is_alone.then(Mutex::default),
         }
     }
@@ -194,18 +197,25 @@ impl Selected {
         Selected::new(call, selection, &RangeRequest::default(), u64::MAX, false)
     }
 
-    /// A large sort is not charged to its client, which would count as a slow reader meanwhile.
-    async fn sort(&self, bytes: usize, time_slice: &mut TimeSlice) -> Result<Sorted, Status> {
-        let sorted = if bytes <= SHORT_BYTES {
-            self.list
+    /// A large sort is not charged to its client, which would count as a slow reader meanwhile. So the
+    /// node cannot take that memory back, and it needs a slot until its client is charged.
+    async fn sort(
+        &self,
+        bytes: usize,
+        time_slice: &mut TimeSlice,
+    ) -> Result<(Sorted, Option<SemaphorePermit<'_>>), Status> {
+        if bytes <= SHORT_BYTES {
+            let sorted = self
+                .list
                 .sort(self.holder.charge(Kind::Request, bytes), time_slice)
-                .await
-        } else {
-            time_slice.leave_queue();
-            let charge = self.holder.account().own().reserve(bytes).await;
-            self.list.sort(charge, &mut TimeSlice::begin_walk()).await
-        };
-        sorted.map_err(of_lost_revision)
+                .await;
+            return Ok((sorted.map_err(of_lost_revision)?, None));
+        }
+        time_slice.leave_queue();
+        let slot = self.large_sorts.acquire().await.expect("nobody closes it");
+        let charge = self.holder.account().own().reserve(bytes).await;
+        let sorted = self.list.sort(charge, &mut TimeSlice::begin_walk()).await;
+        Ok((sorted.map_err(of_lost_revision)?, Some(slot)))
     }
 
     async fn write_in_order(&self, out: &mut Out<'_>) -> Result<bool, Status> {
@@ -221,13 +231,14 @@ impl Selected {
     }
 
     async fn write_sorted(&self, bytes: usize, out: &mut Out<'_>) -> Result<bool, Status> {
-        let mut sorted = match self.kept.as_ref().and_then(|kept| kept.lock().take()) {
-            Some(sorted) => sorted,
+        let (mut sorted, mut slot) = match self.kept.as_ref().and_then(|kept| kept.lock().take()) {
+            Some(sorted) => (sorted, None),
             None => self.sort(bytes, out.time_slice).await?,
         };
         let is_sent = out.charge_batch(sorted.charge.bytes());
         if is_sent {
             sorted.charge.resize(0);
+            drop(slot.take());
         }
         for item in sorted.items() {
             out.push(&Shown::new(item, self.shows_values)).await?;
