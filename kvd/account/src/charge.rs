@@ -91,7 +91,7 @@ impl Charge {
         self.kind
     }
 
-    /// Whose memory it is.
+    /// The holder that is charged.
     pub fn holder(&self) -> &Arc<Holder> {
         &self.holder
     }

@@ -49,7 +49,7 @@ pub use self::watchers::WatcherSlot;
 /// not wait for other clients.
 pub const ALLOWANCE_BYTES: usize = 64 << 10;
 
-/// An answer up to this size may use the allowance of its connection, and then passes those that wait.
+/// An answer up to this size may use the allowance of its connection, and then passes the queue.
 pub const SMALL_ANSWER_BYTES: usize = 16 << 10;
 
 /// The account of one node. By default it has no limit.

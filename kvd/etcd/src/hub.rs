@@ -4,8 +4,8 @@
 //! and costs nothing until one of its keys changes. A due one reads the history by itself, at the
 //! pace of its client, and parks when it has caught up. So the hub keeps no events for anybody.
 //!
-//! A watcher whose revision was dropped needs a proof. The hub makes long ones for one span at a time, the oldest
-//! first, so that equal watchers share it and their streams go on meanwhile.
+//! A watcher whose revision was dropped needs a proof. The hub makes the long proofs, one span at a time and
+//! the oldest first. So equal watchers share a proof, and their streams go on meanwhile.
 //!
 //! A change of the rights makes all watchers due, and each checks its right in the view that it
 //! reads.
@@ -42,7 +42,7 @@ const CUT_OFF_PAUSE: Duration = Duration::from_millis(100);
 /// A view that may be the last owner of more deleted keys than this is dropped on another thread.
 const DROPPED_KEYS_MAX: usize = 16_384;
 
-/// A proof of up to this many steps is made at once. It takes about 50 microseconds.
+/// A proof of up to this many steps is made at once, without a pause.
 const SHORT_PROOF_STEPS: usize = 1_024;
 
 /// Identifies a watcher. Ids are never used again.
@@ -66,7 +66,7 @@ struct State {
     index: WatchIndex,
     /// The watchers that have asked for a proof, the oldest first.
     unproven: VecDeque<WatcherId>,
-    /// Those that still wait, by their span, each with its next revision.
+    /// The watchers that still wait, by their span, each with its next revision.
     unproven_by_span: HashMap<Span, BTreeMap<WatcherId, u64>>,
     last_id: WatcherId,
     subscriptions: usize,

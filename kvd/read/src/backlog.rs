@@ -2,7 +2,7 @@
 //!
 //! An answer may have a thousand keys, and thousands of requests may become due at once. So a caller
 //! that cannot pause builds a portion of the answers at a time, and the clients take turns. For memory
-//! they wait in the queue of the account, as those of all APIs do.
+//! they wait in the queue of the account, which all APIs share.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
@@ -139,7 +139,7 @@ impl<T: AsMut<Charge>> Backlog<T> {
                 *first.as_mut() = room;
             } else if needs_room || first.as_mut().holder().is_behind() {
                 let wait = wait_for_turn(id, first.as_mut().holder().clone(), *bytes);
-                // A turn of the caller may take any number of them.
+                // Tokio's budget for a task would end a portion after some dozen waits.
                 let wait: Wait = Box::pin(tokio::task::unconstrained(wait));
                 let (wait, handle) = futures_util::future::abortable(wait);
                 lane.wait = Some(handle);

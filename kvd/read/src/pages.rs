@@ -59,7 +59,8 @@ fn value_len(item: Option<Item<'_>>) -> usize {
     item.map_or(0, |item| item.value_len())
 }
 
-/// Reads keys as they were at a revision, as many as the charge has room for. [`RangeQuery::count_only`] is ignored.
+/// Reads keys as they were at a revision, as many as the charge has room for.
+/// [`RangeQuery::count_only`] is ignored.
 ///
 /// # Errors
 /// The revision is not kept.

@@ -43,8 +43,8 @@ pub(crate) enum Cursor<'a> {
     Changed {
         before: Peekable<Keys<'a>>,
         put: Peekable<IntoIter<Item<'a>>>,
-        /// The parts of the span that no step has deleted.
-        parts: Peekable<IntoIter<Span>>,
+        /// The parts of the span that no step has deleted. The next one is the last.
+        parts: Vec<Span>,
     },
     Backwards {
         selection: &'a Selection,
@@ -130,7 +130,7 @@ impl Selection {
         Ok(Cursor::Changed {
             before: before.peekable(),
             put: put.into_iter().peekable(),
-            parts: parts_of(&self.span, deleted).into_iter().peekable(),
+            parts: parts_of(&self.span, deleted).into_iter().rev().collect(),
         })
     }
 
@@ -226,11 +226,9 @@ impl<'a> Cursor<'a> {
                 if new.is_none_or(|new| new.key == key) {
                     before.next();
                 }
-                while parts
-                    .next_if(|part| part.start() <= key && !part.contains(key))
-                    .is_some()
-                {}
-                let has_stayed = parts.peek().is_some_and(|part| part.contains(key));
+                let is_passed = |part: &mut Span| part.start() <= key && !part.contains(key);
+                while parts.pop_if(is_passed).is_some() {}
+                let has_stayed = parts.last().is_some_and(|part| part.contains(key));
                 Some(new.or(old.filter(|_| has_stayed)))
             }
             Cursor::Backwards {

@@ -197,8 +197,8 @@ impl Selected {
         Selected::new(call, selection, &RangeRequest::default(), u64::MAX, false)
     }
 
-    /// A large sort is not charged to its client, which would count as a slow reader meanwhile. So the
-    /// node cannot take that memory back, and it needs a slot until its client is charged.
+    /// A large sort is not charged to its client, which would count as a slow reader meanwhile. The node
+    /// cannot take that memory back, so the sort needs one of a few slots until it is sent.
     async fn sort(
         &self,
         bytes: usize,
