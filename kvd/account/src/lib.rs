@@ -154,7 +154,7 @@ impl Account {
         self.limit_of(kind).saturating_sub(self.held(kind))
     }
 
-    /// The room for an answer that has not waited. There is none while others wait.
+    /// The room for a new answer. It is 0 while other answers wait in the queue.
     fn room_before_queue(&self) -> usize {
         self.queue.try_lock().map_or(0, |_| self.room(Kind::Answer))
     }

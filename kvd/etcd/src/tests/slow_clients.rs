@@ -94,17 +94,22 @@ fn only_a_read_that_is_ended_within_a_message_gets_the_code_for_overload() {
     });
 }
 
+/// A range that needs a sort.
+fn newest_keys(limit: i64) -> RangeRequest {
+    RangeRequest {
+        sort_order: SortOrder::Descend as i32,
+        sort_target: SortTarget::Mod as i32,
+        limit,
+        ..prefixed("k")
+    }
+}
+
 #[test]
 fn long_walk_is_ended_alone_if_its_view_keeps_too_much() {
     with_server(async |server| {
         let client = server.client();
         fill(&client, "k", 50_000, "".into()).await;
-        let sort = RangeRequest {
-            sort_order: SortOrder::Descend as i32,
-            sort_target: SortTarget::Mod as i32,
-            limit: 1,
-            ..prefixed("k")
-        };
+        let sort = newest_keys(1);
         let txn = TxnRequest {
             success: vec![RequestOp {
                 request_range: Some(sort.clone().into()),
@@ -139,12 +144,7 @@ fn sorts_that_wait_take_no_memory() {
     with_server(async |server| {
         let client = server.client();
         fill(&client, "k", 20_000, "".into()).await;
-        let sort = RangeRequest {
-            sort_order: SortOrder::Descend as i32,
-            sort_target: SortTarget::Mod as i32,
-            limit: 1_025,
-            ..prefixed("k")
-        };
+        let sort = newest_keys(1_025);
         let ask = |_| client.call::<RangeResponse>(Method::Range, sort.clone());
         let mut most_bytes = 0;
         let sample = async {

@@ -1,8 +1,11 @@
 //! Tests what a comparison with etcd cannot: progress under load, and large revisions.
 
+use kvd_etcd_proto::client::Client;
 use kvd_etcd_proto::{
     CompactionRequest, Empty, HeaderResponse, Method, WatchCreateRequest, WatchRequest,
 };
+use kvd_store::store::Store;
+use tokio::sync::watch;
 
 use super::calls::*;
 use super::fake::{FakeNode, cut};
@@ -13,6 +16,18 @@ fn from(start_revision: i64) -> WatchCreateRequest {
         start_revision,
         ..WatchCreateRequest::default()
     }
+}
+
+/// Writes keys below `quiet/`, and returns a later revision that a cut has dropped.
+async fn quiet_keys_before_a_cut(
+    client: &Client,
+    store: &watch::Sender<Store>,
+    keys: usize,
+) -> i64 {
+    fill(client, "quiet/", keys, "".into()).await;
+    let dropped = put(client, "busy", "").await;
+    cut(store, put(client, "busy", "").await);
+    dropped
 }
 
 /// Every revision changes a key of both watchers, and one of them begins far behind.
@@ -60,9 +75,7 @@ fn stream_goes_on_during_a_proof_and_a_later_cut_does_not_undo_it() {
     let store = node.store.clone();
     with_server_of(node, async |server| {
         let client = server.client();
-        fill(&client, "quiet/", 60_000, "".into()).await;
-        let start = put(&client, "busy", "").await;
-        cut(&store, put(&client, "busy", "").await);
+        let start = quiet_keys_before_a_cut(&client, &store, 60_000).await;
         let mut watching = Watching::open(&client).await;
         watching.create("busy", from(0)).await;
         watching.create("quiet/", from(start)).await;
@@ -83,9 +96,7 @@ fn change_during_a_proof_is_not_lost() {
     let store = node.store.clone();
     with_server_of(node, async |server| {
         let client = server.client();
-        fill(&client, "quiet/", 60_000, "".into()).await;
-        let start = put(&client, "busy", "").await;
-        cut(&store, put(&client, "busy", "").await);
+        let start = quiet_keys_before_a_cut(&client, &store, 60_000).await;
         let mut watching = Watching::open(&client).await;
         watching.create("quiet/", from(start)).await;
         let first = put(&client, "quiet/new", "").await;
@@ -102,9 +113,7 @@ fn short_proof_does_not_wait_behind_long_ones_and_equal_ones_go_together() {
     let store = node.store.clone();
     with_server_of(node, async |server| {
         let client = server.client();
-        fill(&client, "quiet/", 20_000, "".into()).await;
-        let start = put(&client, "busy", "").await;
-        cut(&store, put(&client, "busy", "").await);
+        let start = quiet_keys_before_a_cut(&client, &store, 20_000).await;
         put(&client, "quiet/new", "").await;
         let request = |key: &'static str, range_end: String| WatchRequest {
             create_request: Some(WatchCreateRequest {
