@@ -80,9 +80,20 @@ pub struct Account {
     /// The streams that wait to send a short message. Only the first one looks, at each tick.
     short_queue: tokio::sync::Mutex<()>,
     ticked: Notify,
+    /// Those who wait for a [`Batch`]. Only the first one looks, at each tick.
+    batch_queue: tokio::sync::Mutex<()>,
+    /// Each batch has a clone.
+    batches: Arc<()>,
     /// Each watcher of the node has a clone.
     watchers: Arc<()>,
     watcher_quotas: Mutex<Quotas>,
+}
+
+/// Counts as [memory that stays](Account::reserve_batch) until it is dropped.
+#[derive(Debug)]
+#[must_use]
+pub struct Batch {
+    _counted: Arc<()>,
 }
 
 /// A number of bytes.
@@ -202,9 +213,23 @@ impl Account {
         }
     }
 
+    /// Waits for memory that stays until a whole answer is read, such as sorted keys. Slow readers keep it
+    /// for long, so all but the first batch wait until half of the room is free.
+    pub async fn reserve_batch(self: &Arc<Account>, bytes: usize) -> (Charge, Batch) {
+        let _first = self.batch_queue.lock().await;
+        while Arc::strong_count(&self.batches) > 1
+            && self.held(Kind::Answer) > self.limit_of(Kind::Answer) / 2
+        {
+            self.ticked.notified().await;
+        }
+        let _counted = self.batches.clone();
+        (self.own().reserve(bytes).await, Batch { _counted })
+    }
+
     /// Whether an answer waits for room, or small answers have taken far more than there was.
     pub fn needs_room(&self) -> bool {
-        self.queue.try_lock().is_err() || !self.has_spare(Kind::Answer, 1)
+        let is_awaited = self.queue.try_lock().is_err() || self.batch_queue.try_lock().is_err();
+        is_awaited || !self.has_spare(Kind::Answer, 1)
     }
 
     /// Whether a holder keeps a view.

@@ -3,6 +3,7 @@ use std::task::Poll;
 
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
+use kvd_api::auth::{PrincipalRef, Role};
 use tokio::io::AsyncWriteExt;
 
 use super::*;
@@ -42,6 +43,36 @@ fn only_a_small_answer_passes_those_that_wait_for_room() {
     assert!(is_covered(SMALL_ANSWER_BYTES) && !is_covered(SMALL_ANSWER_BYTES + 1));
     assert!(queued.now_or_never().unwrap().cover(2 * LIMIT));
     assert!(is_covered(2 * LIMIT));
+}
+
+#[test]
+fn batches_leave_room_for_other_answers_and_none_waits_for_ever() {
+    let account = account();
+    let mut held = Vec::new();
+    while let Some(batch) = account.reserve_batch(LIMIT / 8).now_or_never() {
+        held.push(batch);
+    }
+    let mut next = pin!(account.reserve_batch(LIMIT));
+    assert!(next.as_mut().now_or_never().is_none() && account.needs_room());
+    let other = account.own().reserve(LIMIT / 4).now_or_never();
+    assert!(other.is_some());
+    let _unread = account.own().charge(Kind::Answer, LIMIT / 2);
+    drop(held);
+    account.tick(LIMIT, 1);
+    assert!(next.now_or_never().is_some());
+}
+
+#[test]
+fn quota_of_a_user_counts_the_watchers_of_all_its_connections() {
+    let account = account();
+    let user = |name| PrincipalRef {
+        role: Role::Client,
+        name,
+    };
+    let greedy = std::iter::from_fn(|| account.add_watcher(user("greedy"), 64).ok());
+    let held: Vec<_> = greedy.collect();
+    assert_eq!(held.len(), 56);
+    assert!(account.add_watcher(user("other"), 64).is_ok());
 }
 
 #[test]

@@ -4,14 +4,15 @@
 //! and costs nothing until one of its keys changes. A due one reads the history by itself, at the
 //! pace of its client, and parks when it has caught up. So the hub keeps no events for anybody.
 //!
-//! A watcher whose revision was dropped needs a proof. The hub makes the long proofs, one span at a time and
-//! the oldest first. So equal watchers share a proof, and their streams go on meanwhile.
+//! A watcher whose revision was dropped needs a proof. The hub makes the long proofs, one span at a time.
+//! So equal watchers share a proof, and their streams go on meanwhile.
 //!
 //! A change of the rights makes all watchers due, and each checks its right in the view that it
 //! reads.
 
-use std::collections::hash_map::Entry;
-use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
+mod unproven;
+
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -28,6 +29,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tonic::Status;
 
+use self::unproven::Unproven;
 use crate::call::User;
 use crate::node::Node;
 use crate::refusals;
@@ -64,10 +66,7 @@ struct State {
     latest: Option<Arc<View>>,
     watchers: HashMap<WatcherId, Watcher>,
     index: WatchIndex,
-    /// The watchers that have asked for a proof, the oldest first.
-    unproven: VecDeque<WatcherId>,
-    /// The watchers that still wait, by their span, each with its next revision.
-    unproven_by_span: HashMap<Span, BTreeMap<WatcherId, u64>>,
+    unproven: Unproven,
     last_id: WatcherId,
     subscriptions: usize,
     /// Since when the node refuses to wait for changes, because it gets none.
@@ -160,7 +159,7 @@ impl Hub {
         loop {
             self.proof_wanted.notified().await;
             let mut time_slice = TimeSlice::begin();
-            let next = || self.state.lock().next_unproven();
+            let next = || self.state.lock().unproven.pop();
             for (span, watchers) in std::iter::from_fn(next) {
                 for (id, from) in watchers {
                     let Some(view) = self.state.lock().begin_proof(id, from) else {
@@ -278,23 +277,6 @@ impl State {
         }
     }
 
-    fn queue_proof(&mut self, id: WatcherId, span: &Span, next: u64) {
-        self.unproven.push_back(id);
-        self.unproven_by_span
-            .entry(span.clone())
-            .or_default()
-            .insert(id, next);
-    }
-
-    /// The span of the oldest watcher that waits for a proof, with all its watchers that do.
-    fn next_unproven(&mut self) -> Option<(Span, BTreeMap<WatcherId, u64>)> {
-        let mut oldest_first = std::iter::from_fn(|| self.unproven.pop_front());
-        oldest_first.find_map(|id| {
-            self.unproven_by_span
-                .remove_entry(&self.watchers.get(&id)?.span)
-        })
-    }
-
     /// The view that the proof of a watcher reads. Without one the watcher is woken, and ends.
     fn begin_proof(&mut self, id: WatcherId, from: u64) -> Option<Arc<View>> {
         let watcher = self.watchers.get_mut(&id)?;
@@ -332,13 +314,7 @@ impl State {
             return;
         };
         self.index.remove(&span, id);
-        // Nobody would be charged with the span any more.
-        if let Entry::Occupied(mut equal) = self.unproven_by_span.entry(span) {
-            equal.get_mut().remove(&id);
-            if equal.get().is_empty() {
-                equal.remove();
-            }
-        }
+        self.unproven.remove(id, &span);
     }
 }
 
@@ -439,7 +415,11 @@ impl Subscription {
             let revision = view.store.revision();
             return state.end_proof(id, resumed, revision);
         }
-        state.queue_proof(id, span, next);
+        let latest = state.latest.as_ref();
+        let steps = latest.map_or(0, |view| view.store.records_in(span));
+        state
+            .unproven
+            .push(id, span, next, steps.max(SHORT_PROOF_STEPS));
         self.hub.proof_wanted.notify_one();
     }
 
@@ -534,7 +514,7 @@ mod tests {
             standing: Standing::Due,
             _slot: slot.unwrap(),
         };
-        state.queue_proof(1, &watcher.span, 1);
+        state.unproven.push(1, &watcher.span, 1, 1);
         state.watchers.insert(1, watcher);
         state.remove(1);
         assert!(key.is_unique());

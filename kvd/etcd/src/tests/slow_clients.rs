@@ -131,6 +131,7 @@ fn long_walk_is_ended_alone_if_its_view_keeps_too_much() {
             client.call::<Empty>(Method::Range, sort).await,
             client.call::<Empty>(Method::Txn, txn).await,
             client.call::<Empty>(Method::Hash, Empty {}).await,
+            client.call::<Empty>(Method::HashKv, Empty {}).await,
         ];
         ending.abort();
         for ended in ends {
@@ -158,6 +159,32 @@ fn sorts_that_wait_take_no_memory() {
             () = sample => {}
         }
         assert!(most_bytes < 8 * 16 * 20_000, "{most_bytes}");
+    });
+}
+
+/// There is room for one sort, and the first list keeps its sorted keys.
+#[test]
+fn lists_of_a_transaction_never_wait_for_each_other() {
+    with_server(async |server| {
+        let client = server.client();
+        fill(&client, "k", 20_000, "".into()).await;
+        server.1.tick(128 << 10, 0);
+        let (sorted, plain) = (newest_keys(0), prefixed("k"));
+        for ranges in [[&sorted, &sorted], [&sorted, &plain], [&plain, &sorted]] {
+            let read = |range: &RangeRequest| RequestOp {
+                request_range: Some(range.clone().into()),
+                ..RequestOp::default()
+            };
+            let txn = TxnRequest {
+                success: ranges.map(read).into(),
+                ..TxnRequest::default()
+            };
+            let answer: TxnResponse = client.call(Method::Txn, txn).await.unwrap();
+            for (response, request) in answer.responses.into_iter().zip(ranges) {
+                let alone = range(&client, request.clone()).await;
+                assert!(response.response_range.unwrap().kvs == alone.kvs);
+            }
+        }
     });
 }
 

@@ -113,8 +113,10 @@ fn short_proof_does_not_wait_behind_long_ones_and_equal_ones_go_together() {
     let store = node.store.clone();
     with_server_of(node, async |server| {
         let client = server.client();
+        fill(&client, "middling/", 2_000, "".into()).await;
         let start = quiet_keys_before_a_cut(&client, &store, 20_000).await;
         put(&client, "quiet/new", "").await;
+        put(&client, "middling/new", "").await;
         let request = |key: &'static str, range_end: String| WatchRequest {
             create_request: Some(WatchCreateRequest {
                 key: key.into(),
@@ -128,13 +130,15 @@ fn short_proof_does_not_wait_behind_long_ones_and_equal_ones_go_together() {
         long.for_each(|request| watching.send(request));
         watching.send(request("quiet/new", String::new()));
         watching.send(request("quiet/", format!("r{}", LONG / 2)));
+        watching.send(request("middling/", "middling0".into()));
         let mut served = Vec::new();
-        while served.len() < LONG as usize + 2 {
+        while served.len() < LONG as usize + 3 {
             let answer = watching.next().await;
             served.extend(answer.events.iter().map(|_| answer.watch_id));
         }
         let place = |id| served.iter().position(|other| *other == id).unwrap();
         assert!(place(LONG) < place(LONG / 2), "{served:?}");
+        assert!(place(LONG + 2) < place(LONG / 2), "{served:?}");
         assert!(place(LONG + 1) < place(LONG - 1), "{served:?}");
     });
 }

@@ -109,6 +109,8 @@ impl List for Kept {
 pub(crate) struct Lister {
     encoding: Encoding,
     room: Room,
+    /// A list was only measured, and is encoded while it is sent.
+    pub(crate) has_long_list: bool,
     pub(crate) time_slice: TimeSlice,
 }
 
@@ -172,6 +174,7 @@ impl Lister {
                 used: 0,
                 slice: None,
             },
+            has_long_list: false,
             time_slice: TimeSlice::begin(),
         }
     }
@@ -192,6 +195,7 @@ impl Lister {
             Target::Count => Content::Measured(Box::new(list)),
             _ => Content::Encoded(encoded.into()),
         };
+        self.has_long_list |= matches!(content, Content::Measured(_));
         self.time_slice.step().await;
         Ok(Listed {
             is_cut,

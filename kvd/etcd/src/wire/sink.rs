@@ -30,7 +30,7 @@ pub(crate) struct Sink {
     /// The memory for the piece that is being built.
     reserved: Option<Charge>,
     /// The memory of sorted keys that wait to be sent.
-    pub(super) batch: Charge,
+    pub(crate) batch: Charge,
     /// Whole messages that leave as one piece, and their memory.
     queued: Vec<u8>,
     queued_charge: Charge,

@@ -80,6 +80,12 @@ impl Store {
         Ok(Box::new(keys.map(|(_, item)| item)))
     }
 
+    /// The present and the past records of a span: about the steps of a walk through it. It takes one step.
+    pub fn records_in(&self, span: &Span) -> usize {
+        let past = self.history.as_ref().map(|it| count_past(it, span));
+        count(&self.data, span.into(), None) as usize + past.unwrap_or(0)
+    }
+
     /// Counts the keys of a span at a revision. The count is the sum of the steps.
     ///
     /// The present count takes one step. A past one is derived from it by the changes since, unless
@@ -97,12 +103,7 @@ impl Store {
         let Some(history) = self.history_after(revision)? else {
             return Ok(Box::new(start));
         };
-        let end = match span.end() {
-            Bound::Included(end) | Bound::Excluded(end) => Some(end),
-            Bound::Unbounded => None,
-        };
-        let earlier = history.count_past_before(Some(span.start()));
-        let past = history.count_past_before(end).saturating_sub(earlier);
+        let past = count_past(history, span);
         // Among keys without past records, a walk takes whole leaves at a time.
         if !self.is_undone_within(history, revision, present as usize / 4 + 2 * past) {
             let mut keys = self.visit_keys(Bound::Included(span.start()), span.end(), revision)?;
@@ -279,4 +280,13 @@ impl Store {
         let history = self.history.as_ref();
         history.map_or(self.revision + 1, |history| history.first)
     }
+}
+
+fn count_past(history: &History, span: &Span) -> usize {
+    let end = match span.end() {
+        Bound::Included(end) | Bound::Excluded(end) => Some(end),
+        Bound::Unbounded => None,
+    };
+    let earlier = history.count_past_before(Some(span.start()));
+    history.count_past_before(end).saturating_sub(earlier)
 }

@@ -1,10 +1,10 @@
 //! Translates the options of a range, and encodes its keys.
 
 use std::ops::RangeInclusive;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use futures_util::future::{BoxFuture, Either};
-use kvd_account::{Holder, Kind, TimeSlice};
+use kvd_account::{Batch, Holder, Kind, TimeSlice};
 use kvd_etcd_proto::{
     Error, KeyValue, RangeRequest, RangeResponse, RangeStreamResponse, SortOrder, SortTarget,
 };
@@ -29,10 +29,12 @@ pub(super) struct Selected {
     /// The holder of the connection.
     holder: Arc<Holder>,
     large_sorts: Arc<Semaphore>,
-    /// Keeps the sorted keys from their measurement until they are sent. Only an answer with one list
-    /// can: an earlier list might wait for this memory.
-    kept: Option<Mutex<Option<Sorted>>>,
+    /// Keeps the sorted keys from their measurement until they are sent.
+    kept: Option<Arc<KeptSort>>,
 }
+
+/// Sorted keys, if there are any.
+pub(super) type KeptSort = Mutex<Option<(Sorted, Option<Batch>)>>;
 
 /// Checks a range, and gets a view that has its revision.
 pub(super) async fn select(call: &Call, request: &RangeRequest) -> Result<Selection, Status> {
@@ -68,16 +70,17 @@ pub(crate) async fn range_stream(
         .count(&call.shared.counts, &mut TimeSlice::begin_walk())
         .await;
     let count = count.map_err(of_lost_revision)?;
-    let selected = Selected::new(call, selection, &request, count, false);
+    let selected = Selected::new(call, selection, &request, count);
     let wanted = if request.count_only {
         0
     } else {
         count.min(selected.list.limit)
     };
-    let mut sorted = None;
+    let (mut sorted, mut batch) = (None, None);
     if let Some(bytes) = selected.list.sort_bytes().filter(|_| wanted > 0) {
-        let keys = sorted.insert(selected.sort(bytes, &mut TimeSlice::begin()).await?.0);
-        keys.charge = sink.holder.charge(Kind::Request, keys.charge.bytes());
+        let (mut keys, counted, _slot) = selected.sort(bytes, &mut TimeSlice::begin()).await?;
+        sink.batch.resize(keys.charge.take().bytes());
+        (sorted, batch) = (Some(keys), counted);
     }
     let mut time_slice = TimeSlice::begin();
     let mut items = match &sorted {
@@ -115,6 +118,8 @@ pub(crate) async fn range_stream(
     if let Some(sorted) = sorted {
         sorted.free(&mut time_slice).await;
     }
+    sink.batch.resize(0);
+    drop(batch);
     part.header = call.header(present);
     part.more = !request.count_only && wanted < count;
     part.count = count.cast_signed();
@@ -155,13 +160,12 @@ fn between(min: i64, max: i64) -> RangeInclusive<u64> {
 }
 
 impl Selected {
-    /// `count`: the number of keys in the selection. `is_alone`: the answer has no other list.
+    /// `count`: the number of keys in the selection.
     pub(super) fn new(
         call: &Call,
         selection: Selection,
         request: &RangeRequest,
         count: u64,
-        is_alone: bool,
     ) -> Selected {
         let limit = u64::try_from(request.limit)
             .ok()
@@ -188,13 +192,26 @@ impl Selected {
             shows_values: !request.keys_only,
             holder: call.holder.clone(),
             large_sorts: call.shared.large_sorts.clone(),
-            kept: is_alone.then(Mutex::default),
+            kept: None,
         }
     }
 
     /// All keys of a selection, with their values.
     pub(super) fn all(call: &Call, selection: Selection) -> Selected {
-        Selected::new(call, selection, &RangeRequest::default(), u64::MAX, false)
+        Selected::new(call, selection, &RangeRequest::default(), u64::MAX)
+    }
+
+    /// Whether it is sorted in memory for which it may have to wait.
+    pub(super) fn has_large_sort(&self) -> bool {
+        self.list
+            .sort_bytes()
+            .is_some_and(|bytes| bytes > SHORT_BYTES)
+    }
+
+    /// Lets it sort only once. Only the first long list of an answer may: an earlier one might wait for
+    /// this memory. For the same reason the keys must be taken away before another large sort.
+    pub(super) fn keep_sort(&mut self) -> Weak<KeptSort> {
+        Arc::downgrade(self.kept.insert(Arc::default()))
     }
 
     /// A large sort is not charged to its client, which would count as a slow reader meanwhile. The node
@@ -203,19 +220,19 @@ impl Selected {
         &self,
         bytes: usize,
         time_slice: &mut TimeSlice,
-    ) -> Result<(Sorted, Option<SemaphorePermit<'_>>), Status> {
-        if bytes <= SHORT_BYTES {
+    ) -> Result<(Sorted, Option<Batch>, Option<SemaphorePermit<'_>>), Status> {
+        if !self.has_large_sort() {
             let sorted = self
                 .list
                 .sort(self.holder.charge(Kind::Request, bytes), time_slice)
                 .await;
-            return Ok((sorted.map_err(of_lost_revision)?, None));
+            return Ok((sorted.map_err(of_lost_revision)?, None, None));
         }
         time_slice.leave_queue();
         let slot = self.large_sorts.acquire().await.expect("nobody closes it");
-        let charge = self.holder.account().own().reserve(bytes).await;
+        let (charge, batch) = self.holder.account().reserve_batch(bytes).await;
         let sorted = self.list.sort(charge, &mut TimeSlice::begin_walk()).await;
-        Ok((sorted.map_err(of_lost_revision)?, Some(slot)))
+        Ok((sorted.map_err(of_lost_revision)?, Some(batch), Some(slot)))
     }
 
     async fn write_in_order(&self, out: &mut Out<'_>) -> Result<bool, Status> {
@@ -231,8 +248,9 @@ impl Selected {
     }
 
     async fn write_sorted(&self, bytes: usize, out: &mut Out<'_>) -> Result<bool, Status> {
-        let (mut sorted, mut slot) = match self.kept.as_ref().and_then(|kept| kept.lock().take()) {
-            Some(sorted) => (sorted, None),
+        let kept = self.kept.as_ref().and_then(|kept| kept.lock().take());
+        let (mut sorted, batch, mut slot) = match kept {
+            Some((sorted, batch)) => (sorted, batch, None),
             None => self.sort(bytes, out.time_slice).await?,
         };
         let is_sent = out.charge_batch(sorted.charge.bytes());
@@ -247,7 +265,7 @@ impl Selected {
         out.charge_batch(0);
         let is_cut = sorted.is_cut;
         if let Some(kept) = self.kept.as_ref().filter(|_| !is_sent) {
-            *kept.lock() = Some(sorted);
+            *kept.lock() = Some((sorted, batch));
         } else {
             sorted.free(out.time_slice).await;
         }

@@ -3,7 +3,7 @@
 //! No key is written twice in a transaction. So a step sees the keys that earlier steps have put as
 //! they are after the transaction, and all others as they were before it.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::vec::IntoIter;
 
 use futures_util::future::BoxFuture;
@@ -17,7 +17,7 @@ use kvd_read::{Selection, Written};
 use kvd_store::view::View;
 use tonic::Status;
 
-use super::range::Selected;
+use super::range::{KeptSort, Selected};
 use super::translate::Step;
 use crate::call::Call;
 use crate::refusals;
@@ -66,6 +66,7 @@ pub(super) struct Report<'a> {
     /// The changes of the steps so far.
     written: Option<Arc<Written>>,
     lister: Lister,
+    kept_sort: Weak<KeptSort>,
 }
 
 impl<'a> Report<'a> {
@@ -77,6 +78,7 @@ impl<'a> Report<'a> {
             outcome,
             written: None,
             lister,
+            kept_sort: Weak::new(),
         }
     }
 
@@ -101,7 +103,15 @@ impl<'a> Report<'a> {
         if request.count_only || count == 0 {
             return Ok(self.call.answer(&head));
         }
-        let selected = Selected::new(self.call, selection, request, count, is_whole);
+        let mut selected = Selected::new(self.call, selection, request, count);
+        if !self.lister.has_long_list {
+            self.kept_sort = selected.keep_sort();
+        } else if selected.has_large_sort()
+            && let Some((sorted, _batch)) =
+                self.kept_sort.upgrade().and_then(|kept| kept.lock().take())
+        {
+            sorted.free(&mut self.lister.time_slice).await;
+        }
         let listed = self.lister.list(KVS, selected).await?;
         head.more = listed.is_cut;
         Ok(self.call.answer(&head).with_list(listed))
