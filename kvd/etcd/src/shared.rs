@@ -23,7 +23,7 @@ use crate::service::watch::Recent;
 use crate::views::Views;
 use crate::writer::Writer;
 
-/// The large sorts that have memory and are not being sent yet.
+/// The large sorts of each kind that have memory and are not being sent yet.
 const LARGE_SORTS_MAX: usize = 2;
 
 /// Writes in flight that compare whole spans. Each may take milliseconds of every node's loop.
@@ -54,8 +54,8 @@ pub(crate) struct Shared {
     /// Each call that has no user yet holds a clone.
     pub(crate) unproven_calls: Arc<()>,
     pub(crate) wide_writes: Arc<Semaphore>,
-    /// The slots of large sorts.
-    pub(crate) large_sorts: Arc<Semaphore>,
+    /// The slots of large sorts, and of those that are batches too.
+    pub(crate) large_sorts: Arc<[Semaphore; 2]>,
     /// The bytes of unfinished requests on all connections.
     pub(crate) receiving: Arc<Semaphore>,
     writers: Mutex<HashMap<Principal, Arc<Writer>>>,
@@ -80,7 +80,7 @@ impl Shared {
             phase: watch::Sender::default(),
             unproven_calls: Arc::default(),
             wide_writes: Arc::new(Semaphore::new(WIDE_WRITES_MAX)),
-            large_sorts: Arc::new(Semaphore::new(LARGE_SORTS_MAX)),
+            large_sorts: Arc::new([LARGE_SORTS_MAX; 2].map(Semaphore::new)),
             receiving: Arc::new(Semaphore::new(receiving_bytes)),
             writers: Mutex::default(),
             node,

@@ -162,6 +162,30 @@ fn sorts_that_wait_take_no_memory() {
     });
 }
 
+#[test]
+fn lists_and_sorted_pages_pass_the_sorts_that_wait_for_slow_readers() {
+    with_server(async |server| {
+        let client = server.client();
+        fill(&client, "k", 20_000, vec![0; 200].into()).await;
+        server.1.tick(8 << 20, 0);
+        let mut unread = tokio::task::JoinSet::new();
+        for _ in 0..40 {
+            let deaf = server.client();
+            unread.spawn(async move {
+                let _list = deaf
+                    .stream::<RangeResponse>(Method::Range, iter([newest_keys(0)]))
+                    .await;
+                std::future::pending::<()>().await;
+            });
+        }
+        // The paused time passes when all of them wait.
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        assert!(server.1.needs_room());
+        assert_eq!(range(&client, newest_keys(1_000)).await.kvs.len(), 1_000);
+        assert_eq!(range(&client, prefixed("k")).await.kvs.len(), 20_000);
+    });
+}
+
 /// There is room for one sort, and the first list keeps its sorted keys.
 #[test]
 fn lists_of_a_transaction_never_wait_for_each_other() {

@@ -22,13 +22,16 @@ use crate::wire::{Element as _, List, Out, SHORT_BYTES, Shown, Sink};
 /// A part of `RangeStream` ends with the key that reaches this size.
 const PART_BYTES: usize = 256 << 10;
 
+/// A sort above this size is a [`Batch`]. A page of a thousand keys is none, and does not wait behind those.
+const BATCH_BYTES_MIN: usize = 256 << 10;
+
 /// The keys that a range answers with.
 pub(super) struct Selected {
     list: kvd_read::List,
     shows_values: bool,
     /// The holder of the connection.
     holder: Arc<Holder>,
-    large_sorts: Arc<Semaphore>,
+    large_sorts: Arc<[Semaphore; 2]>,
     /// Keeps the sorted keys from their measurement until they are sent.
     kept: Option<Arc<KeptSort>>,
 }
@@ -229,10 +232,17 @@ impl Selected {
             return Ok((sorted.map_err(of_lost_revision)?, None, None));
         }
         time_slice.leave_queue();
-        let slot = self.large_sorts.acquire().await.expect("nobody closes it");
-        let (charge, batch) = self.holder.account().reserve_batch(bytes).await;
+        let is_batch = bytes > BATCH_BYTES_MIN;
+        let slot = self.large_sorts[usize::from(is_batch)].acquire().await;
+        let account = self.holder.account();
+        let (charge, batch) = if is_batch {
+            let (charge, batch) = account.reserve_batch(bytes).await;
+            (charge, Some(batch))
+        } else {
+            (account.own().reserve(bytes).await, None)
+        };
         let sorted = self.list.sort(charge, &mut TimeSlice::begin_walk()).await;
-        Ok((sorted.map_err(of_lost_revision)?, Some(batch), Some(slot)))
+        Ok((sorted.map_err(of_lost_revision)?, batch, slot.ok()))
     }
 
     async fn write_in_order(&self, out: &mut Out<'_>) -> Result<bool, Status> {
