@@ -342,6 +342,16 @@ pub enum Command {
     },
     /// Changes what the cluster knows about scheduled backups.
     BackupSchedule(ScheduleChange),
+    /// As [`Command::Nested`], for clients of kvd's own protocol, and only for keys without a lease. Its
+    /// comparisons skip the other keys, and it fails without an effect if it would change one. It
+    /// deletes only single keys.
+    Long {
+        /// The comparisons and the changes.
+        txn: NestedTxn,
+        /// It fails without an effect unless its comparisons have seen this many keys. So it notices
+        /// a deletion in a span.
+        compared_keys: u64,
+    },
 }
 
 /// The hash of the state after one log entry.
@@ -585,7 +595,7 @@ pub enum OpResult {
         /// The newest revision.
         newest: u64,
     },
-    /// A [`Command::Nested`] has run. This is its only result.
+    /// A [`Command::Nested`] or [`Command::Long`] has run. This is its only result.
     Ran {
         /// For each transaction that ran, in order, whether its comparisons held.
         #[serde(deserialize_with = "vec_at_most::<_, _, { LONG_PARTS_MAX + 1 }>")]

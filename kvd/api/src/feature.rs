@@ -126,6 +126,8 @@ features! {
     PATIENCE = (10, 9, 9, 8);
     /// A node says which of its links TCP carries.
     CARRIERS = (10, 9, 9, 8);
+    /// Long transactions without etcd's API.
+    LONG_TRANSACTIONS = (10, 9, 9, 8);
 }
 
 impl Feature {

@@ -77,7 +77,9 @@ pub enum LimitError {
 pub fn check(limits: &CommandLimits, command: &Command) -> Result<(), LimitError> {
     let parts = command.row().parts;
     let mut limits = limits.capped();
-    if let Parts::Nested(_) = parts {
+    if let Command::Long { .. } = command {
+        limits.txn_ops = nested::LONG_LIST_MAX;
+    } else if let Parts::Nested(_) = parts {
         // Clients of etcd count on its limits, whatever the node's are.
         limits = CommandLimits {
             value_bytes: limits.value_bytes.max(nested::VALUE_BYTES),

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use kvd_api::command::{CommandResult, OpResult};
 use kvd_api::nested::{Action, COMPARED_KEYS_MAX, Comparison, Field, NestedTxn};
+use kvd_api::span::Span;
 
 use crate::record::Record;
 use crate::store::Store;
@@ -15,6 +16,11 @@ struct Plan<'a> {
     branches: Vec<bool>,
     /// The puts, deletions and reads that run, in order.
     actions: Vec<&'a Action>,
+    /// The work of the comparisons, in keys.
+    cost: u64,
+    /// The comparisons do not see keys with a lease.
+    skips_leased: bool,
+    /// The keys that they have seen.
     compared_keys: u64,
 }
 
@@ -25,17 +31,52 @@ impl Store {
     /// # Errors
     /// The result with which the transaction would be undone.
     pub fn choose_branches(&self, txn: &NestedTxn) -> Result<Vec<bool>, OpResult> {
-        Ok(self.plan(txn)?.branches)
+        Ok(self.plan(txn, false)?.branches)
     }
 
     pub(crate) fn run_nested(&mut self, txn: &NestedTxn) -> (CommandResult, Undo) {
         self.open_etcd();
+        match self.plan(txn, false) {
+            Ok(plan) => self.run_plan(plan),
+            Err(result) => (self.without_change(result), Undo::new()),
+        }
+    }
+
+    pub(crate) fn run_long(
+        &mut self,
+        txn: &NestedTxn,
+        compared_keys: u64,
+    ) -> (CommandResult, Undo) {
+        let changes_leased = |action: &&Action| match action {
+            Action::Put { key, .. } => self.data.get(&key[..]).is_some_and(is_leased),
+            Action::Delete {
+                span: Span::Key(key),
+                ..
+            } => self.data.get(&key[..]).is_some_and(is_leased),
+            // Looking through a span would be work without a bound.
+            Action::Delete { .. } => true,
+            Action::Read { .. } | Action::Txn(_) => false,
+        };
+        let result = match self.plan(txn, true) {
+            Ok(plan)
+                if plan.compared_keys == compared_keys
+                    && !plan.actions.iter().any(changes_leased) =>
+            {
+                return self.run_plan(plan);
+            }
+            Ok(_) => CommandResult {
+                succeeded: false,
+                ..self.without_results()
+            },
+            Err(result) => self.without_change(result),
+        };
+        (result, Undo::new())
+    }
+
+    fn run_plan(&mut self, plan: Plan<'_>) -> (CommandResult, Undo) {
         let Plan {
             branches, actions, ..
-        } = match self.plan(txn) {
-            Ok(plan) => plan,
-            Err(result) => return (self.without_change(result), Undo::new()),
-        };
+        } = plan;
         let mut changes = Changes::new(&mut self.data, self.revision, self.authors.mark);
         let mut deleted = Vec::new();
         for action in actions {
@@ -59,12 +100,15 @@ impl Store {
         (result, changes.undo)
     }
 
-    fn plan<'a>(&self, txn: &'a NestedTxn) -> Result<Plan<'a>, OpResult> {
+    fn plan<'a>(&self, txn: &'a NestedTxn, skips_leased: bool) -> Result<Plan<'a>, OpResult> {
         if let Some(key) = txn.written_twice() {
             let key = key.clone();
             return Err(OpResult::WrittenTwice { key });
         }
-        let mut plan = Plan::default();
+        let mut plan = Plan {
+            skips_leased,
+            ..Plan::default()
+        };
         self.add_to_plan(txn, &mut plan)?;
         for action in &plan.actions {
             self.check_action(action)?;
@@ -75,7 +119,7 @@ impl Store {
     fn add_to_plan<'a>(&self, txn: &'a NestedTxn, plan: &mut Plan<'a>) -> Result<(), OpResult> {
         let mut holds = true;
         for comparison in &txn.when {
-            holds = holds && self.holds(comparison, &mut plan.compared_keys)?;
+            holds = holds && self.holds(comparison, plan)?;
         }
         plan.branches.push(holds);
         for action in txn.branch(holds) {
@@ -89,17 +133,21 @@ impl Store {
         Ok(())
     }
 
-    fn holds(&self, comparison: &Comparison, compared_keys: &mut u64) -> Result<bool, OpResult> {
+    fn holds(&self, comparison: &Comparison, plan: &mut Plan<'_>) -> Result<bool, OpResult> {
         let mut records = elements_of(&self.data, &comparison.span).peekable();
         if records.peek().is_none() {
             return Ok(passes(None, comparison));
         }
         for (_, record) in records {
-            *compared_keys += cost(record, &comparison.field);
-            if *compared_keys > COMPARED_KEYS_MAX {
+            plan.cost += cost(record, &comparison.field);
+            if plan.cost > COMPARED_KEYS_MAX {
                 let limit = COMPARED_KEYS_MAX;
                 return Err(OpResult::TooManyCompared { limit });
             }
+            if plan.skips_leased && is_leased(record) {
+                continue;
+            }
+            plan.compared_keys += 1;
             if !passes(Some(record), comparison) {
                 return Ok(false);
             }
@@ -132,6 +180,10 @@ impl Store {
             Action::Read { .. } | Action::Delete { .. } | Action::Txn(_) => Ok(()),
         }
     }
+}
+
+fn is_leased(record: &Record) -> bool {
+    record.numbers().lease != 0
 }
 
 /// The work of one comparison, in keys. A long value counts as one more key for each KiB.

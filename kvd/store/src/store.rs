@@ -533,6 +533,7 @@ impl Store {
                 self.run_imported(who, &txn, spares_others)
             }
             Instruction::Nested(txn) => self.run_nested(&txn),
+            Instruction::Long { txn, compared_keys } => self.run_long(&txn, compared_keys),
             Instruction::Etcd(change) => (self.change_etcd(change), Undo::new()),
             Instruction::Rights(changes) => (self.change_rights(who, changes), Undo::new()),
             Instruction::EndSessions { keep } => {

@@ -61,6 +61,10 @@ pub enum Instruction {
         txn: NestedTxn,
         spares_others: bool,
     },
+    Long {
+        txn: NestedTxn,
+        compared_keys: u64,
+    },
     Custom(Custom),
     Lease(LeaseChange),
     History(HistoryChange),
@@ -116,6 +120,7 @@ impl Command {
             Command::Imported { txn, .. } => Row::new(Feature::NOTES, Operate, Parts::Nested(txn)),
             Command::Nested(txn) if txn.is_long() => write(Feature::AS_ETCD, Parts::Nested(txn)),
             Command::Nested(txn) => write(Feature::ETCD, Parts::Nested(txn)),
+            Command::Long { txn, .. } => write(Feature::LONG_TRANSACTIONS, Parts::Nested(txn)),
             Command::Custom(custom) => write(Feature::MACHINES, Parts::One(Part::Machine(custom))),
             Command::Lease(change) => Row::of_lease(change),
 
@@ -204,6 +209,7 @@ impl Command {
                 Instruction::Imported { txn, spares_others }
             }
             Command::Nested(txn) => Instruction::Nested(txn),
+            Command::Long { txn, compared_keys } => Instruction::Long { txn, compared_keys },
             Command::Custom(custom) => Instruction::Custom(custom),
             Command::Lease(change) => Instruction::Lease(change),
             Command::History(change) => Instruction::History(change),

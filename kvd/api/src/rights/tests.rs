@@ -44,6 +44,10 @@ fn changes_requests_and_responses_keep_their_bytes() {
         Command::BackupSchedule(crate::command::ScheduleChange::End { member: 300 }),
         Command::BackupSchedule(crate::command::ScheduleChange::Forget),
         Command::History(crate::history::HistoryChange::Cut { revision: 300 }),
+        Command::Long {
+            txn: crate::nested::NestedTxn::default(),
+            compared_keys: 300,
+        },
     ];
     let commands = commands.map(|it| (format!("{it:?}"), it.encode().to_vec()));
     let samples = [

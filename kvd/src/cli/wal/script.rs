@@ -115,7 +115,11 @@ impl Script {
         let head = format!("# entry {index} by {client}");
         let comment = |remark| format!("{head}, {remark}: {}\n", text_of(&command));
         let Some(written) = transaction_of(&command) else {
-            if let Command::Custom(_) | Command::Nested(_) | Command::Imported { .. } = command {
+            if let Command::Custom(_)
+            | Command::Nested(_)
+            | Command::Imported { .. }
+            | Command::Long { .. } = command
+            {
                 self.left_out += 1;
                 return comment("left out");
             }

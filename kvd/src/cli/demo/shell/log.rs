@@ -130,6 +130,9 @@ fn command(payload: &[u8]) -> String {
         Ok(Command::Nested(txn) | Command::Imported { txn, .. }) => {
             format!("an etcd transaction of {}", counted(txn.then.len(), "step"))
         }
+        Ok(Command::Long { txn, .. }) => {
+            format!("a transaction of {}", counted(txn.then.len(), "step"))
+        }
         Ok(Command::Etcd(EtcdChange::Publish { url, .. })) => {
             format!("etcd clients may use {}", url.escape_debug())
         }

@@ -3,9 +3,11 @@
 
 use kvd_api::etcd::{Alarm, EtcdChange, HISTORY_LIMITS, REVISION_MAX};
 use kvd_api::history::Position;
+use kvd_api::lease::LeaseChange;
 use kvd_api::nested::{Action, COMPARED_KEYS_MAX, Comparison, Field, NestedTxn};
 use kvd_api::protocol::{MEMBERS_CEILING, MemberAddress};
 use kvd_api::span::Span;
+use kvd_api::transaction::{Step, Transaction};
 
 use super::*;
 
@@ -66,6 +68,85 @@ fn empty_store_begins_at_revision_1_and_another_one_keeps_its_revision() {
     cluster.run(put("k", "v"));
     assert_eq!(cluster.run(NestedTxn::default()).revision, 1);
     assert_eq!(cluster.run(put("k", "v")).revision, 2);
+}
+
+#[test]
+fn long_transaction_notices_each_change_of_its_keys_and_spares_leased_ones() {
+    let put = |key: &'static str, lease| {
+        if lease == 0 {
+            return put(key, "v").into();
+        }
+        let (key, value) = (key.into(), "v".into());
+        let want_previous = false;
+        Command::Transaction(Transaction::step(Step::PutLeased {
+            key,
+            value,
+            lease,
+            want_previous,
+        }))
+    };
+    let delete = |key: &'static str| {
+        Command::Op(Op::Delete {
+            range: KeyRange::Key(key.into()),
+            want_previous: false,
+        })
+    };
+    let remove = |span| Action::Delete {
+        span,
+        want_previous: false,
+    };
+    let overwrite = set("p/a", "new");
+    for (meanwhile, action, succeeds) in [
+        (
+            vec![put("other", 0), put("p/new", 1), delete("p/leased")],
+            overwrite.clone(),
+            true,
+        ),
+        (vec![put("p/new", 0)], overwrite.clone(), false),
+        (vec![put("p/b", 0)], overwrite.clone(), false),
+        (vec![put("p/b", 1)], overwrite.clone(), false),
+        (vec![delete("p/b")], overwrite.clone(), false),
+        (
+            vec![delete("p/b"), put("p/new", 0)],
+            overwrite.clone(),
+            false,
+        ),
+        (vec![put("p/new", 1)], set("p/new", "new"), false),
+        (vec![], remove(Span::Key("p/b".into())), true),
+        (vec![], remove(Span::Key("p/leased".into())), false),
+        (vec![], remove(Span::prefix("p/".into())), false),
+    ] {
+        let mut cluster = Cluster::new();
+        cluster.start_history();
+        cluster.run(Command::Lease(LeaseChange::Grant {
+            id: 1,
+            ttl_ms: 1 << 30,
+        }));
+        for command in [put("p/a", 0), put("p/b", 0), put("p/leased", 1)] {
+            assert!(cluster.run(command).succeeded);
+        }
+        let unchanged = Comparison {
+            span: Span::prefix("p/".into()),
+            op: CmpOp::Less,
+            field: Field::ModRevision(cluster.replicas[0].revision().cast_signed() + 1),
+        };
+        for command in meanwhile.clone() {
+            assert!(cluster.run(command).succeeded);
+        }
+        let before = cluster.replicas[0].revision();
+        let txn = NestedTxn::new(vec![unchanged], vec![action.clone()], Vec::new());
+        let result = cluster.run(Command::Long {
+            txn,
+            compared_keys: 2,
+        });
+        let expected = (succeeds, before + u64::from(succeeds));
+        assert_eq!(
+            (result.succeeded, cluster.replicas[0].revision()),
+            expected,
+            "{meanwhile:?} {action:?}"
+        );
+        assert!(cluster.replicas[0].etcd().is_none());
+    }
 }
 
 #[test]
