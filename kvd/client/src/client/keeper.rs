@@ -53,12 +53,15 @@ pub(super) struct Keeper {
     /// The refusal message, if the client has lost its right to the key or the lease.
     refusal: Arc<OnceLock<String>>,
     grant: Grant,
+    /// No renewal is sent before.
+    quiet_until: Instant,
 }
 
 impl Keeper {
-    /// The renewals end when `gone` completes.
+    /// The renewals begin when the lease is `quiet` old, and end when `gone` completes.
     pub(super) fn start(
         grant: Grant,
+        quiet: Duration,
         gone: impl Future<Output = Option<ClientError>> + Send + 'static,
     ) -> Keeper {
         let Grant { id, ttl, asked, .. } = grant;
@@ -68,8 +71,13 @@ impl Keeper {
         let refusal = Arc::<OnceLock<String>>::default();
         let reason = refusal.clone();
         tokio::spawn(async move {
+            let renewals = owned.clone();
+            let renewing = async {
+                sleep_until(asked + quiet).await;
+                renew(&client, id, ttl, asked, renewals, &report).await
+            };
             let error = tokio::select! {
-                error = renew(&client, id, ttl, asked, owned.clone(), &report) => error,
+                error = renewing => error,
                 error = gone => error,
                 () = until_dropped(&mut owned) => None,
             };
@@ -83,7 +91,19 @@ impl Keeper {
             renewals,
             refusal,
             grant,
+            quiet_until: asked + quiet,
         }
+    }
+
+    /// Stops the renewals, and lets the lease last for its first time to live. If it was renewed, that
+    /// takes a wait and a revocation, so the keeper comes back after the wait.
+    pub(super) async fn let_expire(self) -> Option<Keeper> {
+        if Instant::now() < self.quiet_until {
+            self.grant.disown();
+            return None;
+        }
+        sleep_until(self.grant.asked + self.grant.ttl).await;
+        Some(self)
     }
 
     pub(super) fn refusal(&self) -> Option<&str> {

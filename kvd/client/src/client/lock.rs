@@ -91,7 +91,8 @@ impl Client {
         ttl: Duration,
         give_up: impl Future<Output = ()>,
     ) -> Result<Option<Lock>, ClientError> {
-        self.acquire(name, value.into(), ttl, true, give_up).await
+        self.acquire(name, value.into(), ttl, Duration::ZERO, true, give_up)
+            .await
     }
 
     /// See [`Kv::try_lock`](super::Kv::try_lock).
@@ -102,11 +103,12 @@ impl Client {
         value: impl Into<Bytes>,
         ttl: Duration,
     ) -> Result<Option<Lock>, ClientError> {
-        self.try_lock_unless(name, value, ttl, std::future::pending())
+        self.try_lock_unless(name, value, ttl, Duration::ZERO, std::future::pending())
             .await
     }
 
-    /// Like [`Kv::try_lock`](super::Kv::try_lock), but gives up as [`Client::lock_unless`] does.
+    /// Like [`Kv::try_lock`](super::Kv::try_lock), but gives up as [`Client::lock_unless`] does. The
+    /// lease is not renewed until it is `quiet` old.
     ///
     /// # Errors
     /// See [`ClientError`]. The lock is not held then.
@@ -116,9 +118,11 @@ impl Client {
         name: &str,
         value: impl Into<Bytes>,
         ttl: Duration,
+        quiet: Duration,
         give_up: impl Future<Output = ()>,
     ) -> Result<Option<Lock>, ClientError> {
-        self.acquire(name, value.into(), ttl, false, give_up).await
+        self.acquire(name, value.into(), ttl, quiet, false, give_up)
+            .await
     }
 
     async fn acquire(
@@ -126,6 +130,7 @@ impl Client {
         name: &str,
         value: Bytes,
         ttl: Duration,
+        quiet: Duration,
         waits: bool,
         give_up: impl Future<Output = ()>,
     ) -> Result<Option<Lock>, ClientError> {
@@ -133,7 +138,7 @@ impl Client {
         let ttl = ttl.max(Duration::from_millis(LEASE_TTL_MS_MIN));
         let mut give_up = pin!(give_up);
         loop {
-            let mut queuing = pin!(self.queue(&prefix, value.clone(), ttl));
+            let mut queuing = pin!(self.queue(&prefix, value.clone(), ttl, quiet));
             let queued = tokio::select! {
                 queued = &mut queuing => match queued {
                     Ok(queued) => queued,
@@ -231,6 +236,7 @@ impl Client {
         prefix: &str,
         value: Bytes,
         ttl: Duration,
+        quiet: Duration,
     ) -> Result<Option<Lock>, ClientError> {
         let grant = Grant::new(self, ttl).await?;
         let lease = grant.id;
@@ -247,7 +253,7 @@ impl Client {
         let own = Participant::new(key, lease, fence);
         let gone = until_gone(self.clone(), own.clone());
         Ok(Some(Lock {
-            keeper: Keeper::start(grant, gone),
+            keeper: Keeper::start(grant, quiet, gone),
             client: self.clone(),
             own,
         }))
@@ -406,6 +412,16 @@ impl Lock {
             timeout(patience, self.release()).await,
             Ok(Ok(()) | Err(ClientError::Refused(Refusal::NoSuchLease { .. })))
         )
+    }
+
+    /// Like [`leave`](Lock::leave), but the lock stays taken until its first time to live is over. This
+    /// waits for that only if the lease was renewed.
+    #[doc(hidden)]
+    pub async fn leave_after_ttl(self) -> bool {
+        match self.keeper.let_expire().await {
+            Some(keeper) => Lock { keeper, ..self }.leave().await,
+            None => true,
+        }
     }
 
     /// Releases the lock, so that the next client in the queue holds it. `?` turns the error into

@@ -43,7 +43,7 @@ impl Kv {
     pub async fn lease(&self, ttl: Duration) -> Result<Lease, Error> {
         let grant = Grant::new(&self.client, within_limits(ttl)).await?;
         let (id, client) = (grant.id, self.client.clone());
-        let keeper = Keeper::start(grant, pending());
+        let keeper = Keeper::start(grant, Duration::ZERO, pending());
         keeper.hold();
         Ok(Lease { id, client, keeper })
     }

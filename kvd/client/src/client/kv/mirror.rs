@@ -51,7 +51,12 @@ impl Kv {
     /// # }
     /// ```
     pub async fn mirror(&self, prefix: impl AsRef<[u8]>) -> Result<Mirror, Error> {
-        let (client, range) = (self.client.clone(), with_prefix(prefix));
+        self.mirror_range(with_prefix(prefix)).await
+    }
+
+    /// Like [`mirror`](Kv::mirror), for any range of keys.
+    pub async fn mirror_range(&self, range: KeyRange) -> Result<Mirror, Error> {
+        let client = self.client.clone();
         let (snapshot, watch) = load(&client, &range).await?;
         let failure = None;
         let (sender, state) = channel(State { snapshot, failure });
