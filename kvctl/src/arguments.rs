@@ -270,10 +270,13 @@ fn sort(root: &Command, words: impl IntoIterator<Item = OsString>) -> Sorted {
     let mut values: Vec<OsString> = Vec::new();
     let mut suggestions = Vec::new();
     let mut words = words.peekable();
-    // The values before any `--`, and the words after the second value that are no values.
+    // The values before any `--`, and the words after the program that are no values.
     let (mut bare_values, mut taken) = (0, Vec::new());
+    let program_at = |verb: &Command| if verb.get_name() == "register" { 2 } else { 1 };
     while let Some(word) = words.next() {
-        if bare_values > 1 && (word == "--" || kind(&word, command) != Kind::Value) {
+        if bare_values > program_at(command)
+            && (word == "--" || kind(&word, command) != Kind::Value)
+        {
             taken.push(word.display().to_string());
         }
         if word == "--" {
@@ -301,7 +304,7 @@ fn sort(root: &Command, words: impl IntoIterator<Item = OsString>) -> Sorted {
             Kind::Option | Kind::Unknown => head.push(word),
         }
     }
-    let program = values.get(1).filter(|_| bare_values > 1);
+    let program = values[..bare_values].get(program_at(command));
     let warning = program.and_then(|program| about_bare_command(command, program, &taken));
     if !values.is_empty() {
         head.push("--".into());
@@ -314,12 +317,12 @@ fn sort(root: &Command, words: impl IntoIterator<Item = OsString>) -> Sorted {
     }
 }
 
-/// The warning about a command that `lock` or `watch` is given without `--`. `kvctl` takes these of
+/// The warning about a command that `lock`, `register` or `watch` is given without `--`. `kvctl` takes these of
 /// its words for itself.
 fn about_bare_command(verb: &Command, program: &OsStr, taken: &[String]) -> Option<String> {
     let (verb, program) = (verb.get_name(), program.display());
     match (verb, taken) {
-        ("lock" | "watch", [_, ..]) => Some(format!(
+        ("lock" | "register" | "watch", [_, ..]) => Some(format!(
             "kvctl takes {} for itself, not for {program}; write -- before the command",
             taken.join(", ")
         )),

@@ -29,10 +29,12 @@ pub(crate) use bench::{BenchArgs, Mix};
 pub(crate) use cert::{AllowArgs, CertVerb, IssueArgs, RenewArgs, RetireArgs, RevokeArgs};
 pub(crate) use chart::{ChartVerb, PrepareArgs};
 pub(crate) use check::{CheckArgs, CheckVerb, Load, LoadArgs};
-pub(crate) use coordination::{CompactArgs, ElectArgs, LeaseVerb, LockArgs, TxnArgs, WatchArgs};
+pub(crate) use coordination::{
+    CompactArgs, ElectArgs, LeaseVerb, LockArgs, RegisterArgs, TxnArgs, WatchArgs,
+};
 pub(crate) use files::{
-    EtcdAccessArgs, EtcdArgs, ExportArgs, FileFormat, ImportArgs, ImportFormat, ReadingArgs,
-    TextEncoding, Treatment,
+    ApplyArgs, EtcdAccessArgs, EtcdArgs, ExportArgs, FileFormat, ImportArgs, ImportFormat,
+    ReadingArgs, TextEncoding, Treatment, TreeFormat,
 };
 pub(crate) use live::{LatencyArgs, PingArgs, StatusArgs, TopArgs};
 pub(crate) use node::{NodeVerb, OutageArgs};
@@ -209,10 +211,14 @@ pub(crate) enum Verb {
     Lease(LeaseVerb),
     /// Run a command while holding a lock.
     Lock(LockArgs),
+    /// Keep a key while a command runs.
+    Register(RegisterArgs),
     /// Lead among several clients until stopped.
     Elect(ElectArgs),
     /// Write many keys from a file, or from etcd.
     Import(ImportArgs),
+    /// Make the keys below a prefix equal to files.
+    Apply(ApplyArgs),
     /// Print many keys.
     Export(ExportArgs),
     /// Back up the whole cluster, or verify a backup.

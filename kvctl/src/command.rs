@@ -121,17 +121,20 @@ async fn dispatch(verb: Verb, global: &Global, memory: &Memory) -> Result<Answer
         Verb::Txn(args) if args.explain => keys::txn::explain(&args, &Printer::new(global)),
         Verb::Txn(args) if args.each => keys::txn::each::run(&args, &session()?).await,
         Verb::Txn(args) => keys::txn::run(args, &session()?).await,
+        Verb::Watch(args) if args.batch => keys::watch::batch::run(args, &session()?).await,
         Verb::Watch(args) => keys::watch::run(args, &session()?).await,
         Verb::History { key, authors } => keys::history::run(key, authors, &session()?).await,
         Verb::Compact(args) => keys::compact::run(&args, global, &session()?).await,
         Verb::Lease(verb) => locks::lease::run(verb, global, &session()?).await,
         Verb::Lock(args) => locks::lock::lock(args, global.has_timeout, &session()?).await,
+        Verb::Register(args) => locks::register::run(args, &session()?).await,
         Verb::Elect(args) => locks::lock::elect(args, &session()?).await,
         Verb::Import(args) if args.file.is_none() => {
             keys::from_etcd::run(&args, global, &session()?).await
         }
         Verb::Import(args) if args.dry_run => keys::import::dry_run(&args),
         Verb::Import(args) => keys::import::run(args, &session()?).await,
+        Verb::Apply(args) => keys::apply::run(args, global, &session()?).await,
         Verb::Export(args) => keys::export::run(args, &session()?).await,
         Verb::Backup(BackupVerb::Save {
             file: Some(file),

@@ -212,6 +212,15 @@ impl Fault {
     }
 }
 
+impl From<kvd_client::Error> for Fault {
+    fn from(error: kvd_client::Error) -> Fault {
+        match error {
+            kvd_client::Error::Client(error) => error.into(),
+            other => Fault::new(ExitCode::Internal, other),
+        }
+    }
+}
+
 impl From<ClientError> for Fault {
     fn from(error: ClientError) -> Self {
         let code = ExitCode::from(&error);

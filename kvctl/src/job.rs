@@ -166,6 +166,13 @@ impl Job {
         }
     }
 
+    /// Sends a signal to the command alone.
+    pub(crate) fn pass_on(&mut self, signal: Signal) {
+        if self.code().is_none() {
+            send(&[self.command], signal);
+        }
+    }
+
     /// Sends TERM to all processes of the job, and KILL to those that are left after `grace`.
     /// Returns when none is left that `kvctl` may signal.
     pub(crate) async fn stop(&mut self, grace: Duration) -> Result<(), Unstoppable> {

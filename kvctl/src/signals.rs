@@ -95,6 +95,15 @@ impl Signals {
 }
 
 impl Received {
+    /// The signal, if it is one by which services are told to reload or to open their logs again.
+    pub(crate) fn as_reload(self) -> Option<rustix::process::Signal> {
+        use rustix::process::Signal;
+        let reloads = [Signal::HUP, Signal::USR1, Signal::USR2];
+        reloads
+            .into_iter()
+            .find(|signal| signal.as_raw() == i32::from(self.number))
+    }
+
     /// The code that a shell shows for a program that this signal has ended.
     pub(crate) fn exit_code(self) -> ExitCode {
         ExitCode::Command(128 + self.number)

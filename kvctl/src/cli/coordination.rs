@@ -12,7 +12,7 @@ use super::{parse_duration, parse_request_id};
 /// `watch`
 #[derive(Debug, Args)]
 #[command(
-    after_help = "A command gets the new value on its standard input, and KVD_EVENT (put or delete), KVD_KEY and KVD_REVISION in its environment.\n\nAfter a lost connection the watch continues on another node, without a gap or a repetition."
+    after_help = "A command gets the new value on its standard input, and KVD_EVENT (put or delete), KVD_KEY and KVD_REVISION in its environment. With --batch it gets all keys as JSON, as get -o json prints them, and KVD_REVISION; a failed run is repeated.\n\nAfter a lost connection the watch continues on another node, without a gap or a repetition."
 )]
 pub(crate) struct WatchArgs {
     /// The key; with --prefix the prefix, with --range the first key.
@@ -37,7 +37,13 @@ pub(crate) struct WatchArgs {
     /// Print the time and the author of each change too.
     #[arg(long)]
     pub(crate) authors: bool,
-    /// End after this many changes.
+    /// Run the command at the start, and then once for all that has changed meanwhile.
+    #[arg(long, requires = "command", conflicts_with_all = ["rev", "prev", "authors"])]
+    pub(crate) batch: bool,
+    /// With --batch, wait until nothing has changed for this time, but at most ten times as long.
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "250ms", requires = "batch")]
+    pub(crate) settle: Duration,
+    /// End after this many changes; with --batch, after this many successful runs.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) count: Option<u64>,
 }
@@ -131,6 +137,32 @@ pub(crate) struct LockArgs {
     /// Do not wait if the lock is held. Otherwise only --timeout limits the waiting.
     #[arg(long)]
     pub(crate) no_wait: bool,
+    /// Leave the lock taken for this time from the start, even if the command ends earlier or this
+    /// machine disappears. It implies --no-wait.
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    pub(crate) at_least: Option<Duration>,
+}
+
+/// `register`
+#[derive(Debug, Args)]
+#[command(
+    after_help = "The key is removed when the command ends or kvctl is stopped, and put back if it was lost. While another owner has it, kvctl waits for it. Neither that nor an outage of the cluster stops the command. HUP, USR1 and USR2 are passed on to it.\n\nExit code: that of COMMAND."
+)]
+pub(crate) struct RegisterArgs {
+    /// The key.
+    #[arg(value_parser = super::a_key())]
+    pub(crate) key: OsString,
+    /// Its value, such as the address of a service.
+    pub(crate) value: OsString,
+    /// The command to run.
+    #[arg(required = true)]
+    pub(crate) command: Vec<OsString>,
+    /// If this machine disappears, the key is removed after this time.
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "10s")]
+    pub(crate) ttl: Duration,
+    /// Time between TERM and KILL when the command is stopped.
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "90s")]
+    pub(crate) grace: Duration,
 }
 
 /// `elect`

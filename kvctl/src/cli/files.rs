@@ -1,7 +1,7 @@
-//! The arguments of `import` and `export`.
+//! The arguments of `import`, `export` and `apply`.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::{Args, ValueEnum};
@@ -28,6 +28,9 @@ pub(crate) struct ImportArgs {
     /// Write nothing; print the first pairs and how the file was read, or count etcd's keys.
     #[arg(long)]
     pub(crate) dry_run: bool,
+    /// Put this before each key of a file. From etcd, copy only the keys that have it.
+    #[arg(long, value_name = "PREFIX")]
+    pub(crate) prefix: Option<OsString>,
     /// Keys per write; each write is atomic.
     #[arg(long, default_value_t = 16, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=128))]
     pub(crate) batch: u16,
@@ -56,9 +59,6 @@ pub(crate) struct EtcdArgs {
     /// Then apply etcd's changes until Ctrl-C or TERM, and show the lag.
     #[arg(long, conflicts_with = "dry_run")]
     pub(crate) follow: bool,
-    /// Only keys with this prefix, and their leases.
-    #[arg(long, value_name = "PREFIX")]
-    pub(crate) prefix: Option<OsString>,
     /// Delete the keys that etcd does not have; with --prefix, only below it.
     #[arg(long)]
     pub(crate) prune: bool,
@@ -118,10 +118,10 @@ pub(crate) struct ReadingArgs {
     /// Ignore the first N lines, such as a title.
     #[arg(long, value_name = "N")]
     pub(crate) skip_lines: Option<u32>,
-    /// Backslashes are text in tsv and env, and so are $, ` and a#b in a value of env.
+    /// Backslashes are text in tsv and env, and so are $, ` and a#b in a value of env, and the base64 of a dump.
     #[arg(long)]
     pub(crate) raw: bool,
-    /// The values of JSON records are base64, as consul kv export writes them.
+    /// The values of JSON records are base64. Dumps of Consul and etcd need no option.
     #[arg(long)]
     pub(crate) base64: bool,
     /// Spaces around a cell of csv or tsv.
@@ -186,6 +186,68 @@ pub(crate) enum TextEncoding {
     #[value(name = "windows-1252", aliases = ["cp1252", "latin1", "iso-8859-1"])]
     Windows1252,
     Bytes,
+}
+
+/// `apply`
+#[derive(Debug, Args)]
+#[command(
+    after_help = "A file becomes keys by its nested names. In a directory, the path of each file
+becomes a key, and its bytes the value.
+
+Only keys that differ are written, all in one revision. Nothing is written if
+somebody has changed the prefix meanwhile. Keys with a lease are left alone."
+)]
+pub(crate) struct ApplyArgs {
+    /// A directory, or a file of JSON, YAML, TOML or .env; `-` reads standard input.
+    #[arg(value_parser = OsStringValueParser::new().map(PathBuf::from))]
+    pub(crate) path: PathBuf,
+    /// Put this before each key.
+    #[arg(long, value_name = "PREFIX")]
+    pub(crate) prefix: OsString,
+    /// Delete the keys below the prefix that the files lack. On a terminal it asks first.
+    #[arg(long)]
+    pub(crate) prune: bool,
+    /// Write nothing; print the difference.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// As --dry-run, but exit with 1 if there is a difference.
+    #[arg(long)]
+    pub(crate) check: bool,
+    /// In a directory, read files of JSON, YAML, TOML and .env by their nested names.
+    #[arg(long, conflicts_with = "format")]
+    pub(crate) expand: bool,
+    /// Use several revisions if the changes do not fit into one write.
+    #[arg(long)]
+    pub(crate) in_parts: bool,
+    /// Format of the file; by default its name decides.
+    #[arg(long, value_enum)]
+    pub(crate) format: Option<TreeFormat>,
+    /// Backslashes, $, ` and a#b are text in a value of .env.
+    #[arg(long)]
+    pub(crate) raw: bool,
+    /// Encoding of files without a byte order mark; by default utf-8.
+    #[arg(long, value_enum, ignore_case = true)]
+    pub(crate) encoding: Option<TextEncoding>,
+}
+
+/// File formats of `apply`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum TreeFormat {
+    Json,
+    #[value(alias = "yml")]
+    Yaml,
+    Toml,
+    #[value(alias = "dotenv")]
+    Env,
+}
+
+impl TreeFormat {
+    /// The format that the name of a file stands for.
+    pub(crate) fn of_name(file: &Path) -> Option<TreeFormat> {
+        let name = file.file_name()?.to_string_lossy();
+        let by_extension = TreeFormat::from_str(name.rsplit_once('.')?.1, true).ok();
+        by_extension.or(name.starts_with(".env.").then_some(TreeFormat::Env))
+    }
 }
 
 /// `export`

@@ -19,12 +19,12 @@ const GROUPS: [Group; 6] = [
         everyday: &[
             "set", "get", "del", "ls", "incr", "txn", "watch", "import", "export",
         ],
-        rare: &["cas", "edit", "history", "compact"],
+        rare: &["apply", "cas", "edit", "history", "compact"],
     },
     Group {
         title: "Locks and leases",
         everyday: &["lock", "lease"],
-        rare: &["elect"],
+        rare: &["register", "elect"],
     },
     Group {
         title: "State of the cluster",
@@ -32,14 +32,14 @@ const GROUPS: [Group; 6] = [
         rare: &["bench", "debug"],
     },
     Group {
+        title: "Users and rights",
+        everyday: &[],
+        rare: &["auth", "user", "role", "whoami"],
+    },
+    Group {
         title: "Administration",
         everyday: &["init", "context", "member", "node", "backup", "cert"],
         rare: &["leader"],
-    },
-    Group {
-        title: "Users and rights",
-        everyday: &[],
-        rare: &["whoami", "auth", "user", "role"],
     },
     Group {
         title: "This program",
@@ -54,7 +54,7 @@ pub(crate) const TOPICS: [&str; 2] = ["options", "exit-codes"];
 /// Wider lines are hard to read.
 const COLUMNS_MAX: usize = 100;
 /// Names of rare commands in one line of `-h`.
-const NAMES_PER_LINE: usize = 9;
+const NAMES_PER_LINE: usize = 10;
 
 const LEARN_MORE: &str = "\
 Run 'kvctl help COMMAND' for examples, 'kvctl help options' for global options

@@ -1,5 +1,6 @@
 //! Commands that read and write keys.
 
+pub(super) mod apply;
 pub(super) mod cas;
 mod change;
 pub(super) mod compact;

@@ -1,4 +1,6 @@
-//! Commands for locks and leases.
+//! Commands for locks, leases and registrations.
 
 pub(super) mod lease;
 pub(super) mod lock;
+pub(super) mod register;
+mod supervised;

@@ -34,6 +34,39 @@ pub(crate) struct WouldImport {
     pub(crate) reading: Reading,
 }
 
+/// A prefix was compared with files, and made equal to them.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Applied {
+    /// Nothing was changed, because of `--dry-run` or `--check`.
+    pub(crate) dry_run: bool,
+    /// The revision of the last write. Without a write, the revision that was compared.
+    pub(crate) revision: u64,
+    /// How many keys of the files were absent.
+    pub(crate) created: u64,
+    /// How many had another value.
+    pub(crate) changed: u64,
+    /// How many had the same value.
+    pub(crate) unchanged: u64,
+    /// With `--prune`: how many keys without a lease the files lack.
+    pub(crate) deleted: u64,
+    /// The same without `--prune`. These keys stay.
+    pub(crate) extra: u64,
+    /// Only in a dry run: the keys that would be written or deleted, in ascending order.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) differences: Option<Vec<KeyDifference>>,
+}
+
+/// A key that differs from the files.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct KeyDifference {
+    /// The key.
+    pub(crate) key: Text,
+    /// Its present value; null if it is absent.
+    pub(crate) old: Option<Text>,
+    /// Its value in the files; null if they lack it.
+    pub(crate) new: Option<Text>,
+}
+
 /// How a file was read.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Reading {

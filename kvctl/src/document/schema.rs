@@ -49,6 +49,7 @@ const WRITTEN: Form = one::<keys::Written>();
 
 /// The commands that print JSON, with all their forms.
 const COMMANDS: &[(&str, &[Form])] = &[
+    ("apply", &[one::<files::Applied>()]),
     ("auth disable", &[one::<rights::AuthSwitched>()]),
     ("auth enable", &[one::<rights::AuthSwitched>()]),
     ("auth status", &[one::<rights::AuthStatus>()]),

@@ -1,5 +1,7 @@
 //! Tests what applications use: the Rust client, transactions, watches, leases and locks.
 
+mod apply;
+mod batches;
 mod coordination;
 mod coordination_pages;
 mod everyday;
@@ -7,5 +9,6 @@ mod lock_descendants;
 mod lock_storm;
 mod lock_terminal;
 mod locks;
+mod services;
 mod transactions;
 mod watch_clients;

@@ -11,6 +11,7 @@ mod carriers;
 mod chart;
 mod completion;
 mod container;
+mod daily_work;
 mod deployments;
 mod doors;
 mod doors_upgrade;

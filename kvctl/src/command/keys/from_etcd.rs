@@ -19,7 +19,6 @@ mod watch;
 
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use kvd_client::client::{Client, ClientOptions};
 
 use self::copy::Copier;
@@ -28,10 +27,10 @@ use self::leases::Leases;
 use self::listing::Listing;
 use self::mirror::Mirror;
 use self::source::Source;
-use crate::cli::{EtcdArgs, Global, ImportArgs};
+use crate::cli::{Global, ImportArgs};
 use crate::command::confirm::{confirm, name_cluster};
 use crate::command::etcd::{self, Access};
-use crate::command::{Answer, argument, shown};
+use crate::command::{Answer, shown};
 use crate::connect::Session;
 use crate::document::from_etcd::ImportedFromEtcd;
 use crate::fault::Fault;
@@ -66,7 +65,12 @@ pub(crate) async fn run(
         PATIENCE
     };
     let access = access(args)?;
-    let source = Source::new(access, prefix(&args.etcd)?, patience, session.printer);
+    let source = Source::new(
+        access,
+        super::import::prefix(args)?,
+        patience,
+        session.printer,
+    );
     // Renewals have their own connection, so that they do not wait behind large values.
     let [client, lease_client] = [(); 2].map(|()| {
         session.client_with(ClientOptions {
@@ -188,17 +192,6 @@ fn access(args: &ImportArgs) -> Result<Access, Fault> {
     let tls = etcd::tls(&args.etcd_access)?;
     let login = etcd::login(&args.etcd_access)?;
     Access::new("--from-etcd", &args.etcd.from_etcd, tls.as_ref(), login)
-}
-
-/// Empty for all keys.
-fn prefix(args: &EtcdArgs) -> Result<Bytes, Fault> {
-    match args.prefix.clone().map(argument) {
-        // It may be a variable that is not set, and `--prune` would then apply to all keys.
-        Some(prefix) if prefix.is_empty() => {
-            Err(Fault::usage("the prefix is empty").with_help("omit --prefix to copy all keys"))
-        }
-        prefix => Ok(prefix.unwrap_or_default()),
-    }
 }
 
 /// Adds to an error what the import has done before it.

@@ -20,6 +20,7 @@ mod report;
 mod row;
 mod source;
 mod table;
+pub(super) mod tree;
 mod tsv;
 
 use std::io::{self, IsTerminal as _};
@@ -41,7 +42,7 @@ use self::report::FileReport;
 use self::source::{Source, refusal};
 use super::pipeline::{Pipeline, batch_bytes_max};
 use crate::cli::ImportArgs;
-use crate::command::Answer;
+use crate::command::{Answer, argument};
 use crate::connect::Session;
 use crate::document::Document as _;
 use crate::document::files::{self, Imported, Reading, WouldImport};
@@ -72,7 +73,7 @@ pub(crate) async fn run(args: ImportArgs, session: &Session) -> Result<Answer, F
     if let Some(report) = &checked {
         warn(report);
     }
-    let mut pairs = source.pairs().map_err(refusal)?;
+    let pairs = source.pairs().map_err(refusal)?;
     let client = session.client_with(ClientOptions {
         timeout: session.options.timeout.max(TIMEOUT_MIN),
         prefer_leader: true,
@@ -92,11 +93,11 @@ pub(crate) async fn run(args: ImportArgs, session: &Session) -> Result<Answer, F
         progress.resume()?;
     }
     let bar = progress_bar(source.length, session.printer.quiet);
-    bar.set_position(skip(&mut pairs, progress.skipped)?);
     let (batches, mut read) = mpsc::channel(READ_AHEAD);
     let size = usize::from(args.batch);
+    let skipped = progress.skipped;
     // Reading a pipe may block for ever, so it has its own thread.
-    let reader = std::thread::spawn(move || read_batches(pairs, size, &batches));
+    let reader = std::thread::spawn(move || read_batches(pairs, skipped, size, &batches));
     let mut import = Import::new(&client, &bar, args.rate, progress);
     let result = import.run(&mut read).await;
     client.close().await;
@@ -104,6 +105,7 @@ pub(crate) async fn run(args: ImportArgs, session: &Session) -> Result<Answer, F
     result.map_err(|fault| import.give_up(fault))?;
     import.progress.remove();
     let report = reader.join().expect("reading does not panic");
+    let report = report.expect("an error of the input has ended the import");
     if checked.is_none() {
         warn(&report);
     }
@@ -164,14 +166,14 @@ fn warn(report: &FileReport) {
     }
 }
 
-/// Reads past some pairs, and returns their bytes in the file.
-fn skip(pairs: &mut Pairs, count: u64) -> Result<u64, InputError> {
-    for _ in 0..count {
-        if pairs.next()?.is_none() {
-            break;
-        }
+/// Empty without `--prefix`.
+pub(super) fn prefix(args: &ImportArgs) -> Result<Bytes, Fault> {
+    match args.prefix.clone().map(argument) {
+        // It may be a variable that is not set, and the import would then apply to all keys.
+        Some(prefix) if prefix.is_empty() => Err(Fault::usage("the prefix is empty")
+            .with_help("omit --prefix to import keys without one")),
+        prefix => Ok(prefix.unwrap_or_default()),
     }
-    Ok(pairs.position() as u64)
 }
 
 fn progress_bar(length: Option<u64>, quiet: bool) -> ProgressBar {
@@ -212,38 +214,35 @@ impl Batch {
     }
 }
 
-/// Groups the pairs into batches, until the end, an error, or until the receiver is gone.
+/// Groups the pairs after the `skipped` ones into batches. Returns `None` after an error, or if the
+/// receiver is gone.
 fn read_batches(
-    mut pairs: Pairs,
+    pairs: Pairs,
+    mut skipped: u64,
     size: usize,
     batches: &mpsc::Sender<Result<Batch, InputError>>,
-) -> FileReport {
+) -> Option<FileReport> {
     let mut batch = Batch::default();
     let mut earlier_bytes = 0;
-    let end = loop {
-        match pairs.next() {
-            Ok(Some(pair)) => batch.push(pair, pairs.position()),
-            Ok(None) => break None,
-            Err(error) => break Some(error),
+    let report = pairs.for_each(|pair, position| {
+        if skipped > 0 {
+            skipped -= 1;
+            return Ok(());
         }
+        batch.push(pair, position);
         if batch.pairs.len() >= size || batch.bytes >= batch_bytes_max(earlier_bytes) {
             earlier_bytes += batch.bytes;
             // The receiver is gone after an error from the cluster.
-            if batches
-                .blocking_send(Ok(std::mem::take(&mut batch)))
-                .is_err()
-            {
-                return pairs.report;
-            }
+            let sent = batches.blocking_send(Ok(std::mem::take(&mut batch)));
+            sent.map_err(InputError::new)?;
         }
-    };
+        Ok(())
+    });
     let rest = (!batch.pairs.is_empty()).then_some(Ok(batch));
-    for message in rest.into_iter().chain(end.map(Err)) {
-        if batches.blocking_send(message).is_err() {
-            break;
-        }
+    for message in rest.into_iter().chain(report.clone().err().map(Err)) {
+        batches.blocking_send(message).ok()?;
     }
-    pairs.report
+    report.ok()
 }
 
 /// A batch in flight.
@@ -471,7 +470,7 @@ mod tests {
         let (sender, mut receiver) = mpsc::channel(100);
         let input = io::Cursor::new(input.to_vec());
         let pairs = Pairs::begin(Box::new(input), &options::ReadOptions::default()).unwrap();
-        std::thread::spawn(move || read_batches(pairs, size, &sender));
+        std::thread::spawn(move || read_batches(pairs, 0, size, &sender));
         std::iter::from_fn(|| receiver.blocking_recv()).collect()
     }
 

@@ -1,16 +1,17 @@
 //! `kvctl watch`: prints changes of keys as they happen, or runs a command for each.
 
+pub(crate) mod batch;
+mod runner;
+
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
-use std::time::Duration;
 
 use kvd_api::command::{KeyRange, KeyValue, RangeQuery};
 use kvd_api::history::KeyChange;
 use kvd_api::protocol::Refusal;
 use kvd_client::client::{Client, ClientError};
-use tokio::io::AsyncWriteExt as _;
-use tokio::net::unix::pipe::pipe;
 
+use self::runner::Runner;
 use super::change::{Details, Shown};
 use super::range::range;
 use crate::cli::WatchArgs;
@@ -19,40 +20,45 @@ use crate::connect::Session;
 use crate::document::failure::ErrorKind;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
-use crate::job::{Job, Launch};
 use crate::json::change_event;
 use crate::output::Printer;
-use crate::signals::Signals;
-
-/// Time between TERM and KILL for a command that runs when the watch is told to end.
-const GRACE: Duration = Duration::from_secs(3);
+use crate::signals::{Received, Signals};
 
 pub(crate) async fn run(args: WatchArgs, session: &Session) -> Result<Answer, Fault> {
-    let key = argument(args.key);
-    let range = range(&key, args.prefix, args.range)?;
-    if matches!(range, KeyRange::Key(_)) && key.is_empty() {
-        return Err(Fault::usage("the key is empty").with_help("watch all keys with --prefix ''"));
-    }
+    let range = watched_range(&args)?;
     let mut task = Task {
-        command: args.command,
+        runner: Runner::new(args.command),
         count: args.count,
         details: Details {
             previous: args.prev,
             authors: args.authors,
         },
-        running: None,
     };
     let mut signals = Signals::listen()?;
     let client = session.client();
     let watching = task.watch(&client, range, args.rev, args.initial, session);
     let watched = signals.interrupt(watching).await;
     client.close().await;
-    if let Some(mut job) = task.running {
-        job.stop(GRACE).await?;
+    task.runner.stop().await?;
+    outcome(watched, args.count)
+}
+
+fn watched_range(args: &WatchArgs) -> Result<KeyRange, Fault> {
+    let key = argument(args.key.clone());
+    let range = range(&key, args.prefix, args.range.clone())?;
+    if matches!(range, KeyRange::Key(_)) && key.is_empty() {
+        return Err(Fault::usage("the key is empty").with_help("watch all keys with --prefix ''"));
     }
+    Ok(range)
+}
+
+fn outcome(
+    watched: Result<Result<(), Fault>, Received>,
+    count: Option<u64>,
+) -> Result<Answer, Fault> {
     match watched {
         // A script must not go on as if the changes had come.
-        Err(signal) if args.count.is_some() => Ok(Answer {
+        Err(signal) if count.is_some() => Ok(Answer {
             view: None,
             code: signal.exit_code(),
         }),
@@ -80,11 +86,9 @@ async fn check_revision(client: &Client, revision: u64) -> Result<(), Fault> {
 
 /// What to do with the changes.
 struct Task {
-    command: Vec<OsString>,
+    runner: Runner,
     count: Option<u64>,
     details: Details,
-    /// The command while it runs.
-    running: Option<Job>,
 }
 
 impl Task {
@@ -145,7 +149,7 @@ impl Task {
 
     /// Prints a change, or runs the command. Returns whether it was the last one.
     async fn take(&mut self, change: Shown, printer: &Printer) -> Result<bool, Fault> {
-        if self.command.is_empty() {
+        if !self.runner.has_command() {
             // Each change is an object of its own, because no end could complete a list.
             printer.print_live(&change).await?;
         } else {
@@ -159,26 +163,14 @@ impl Task {
 
     async fn run_command(&mut self, event: &Shown, printer: &Printer) -> Result<(), Fault> {
         let change = &event.change;
-        let fault = |error| Fault::usage(format!("{}: {error}", self.command[0].display()));
         let mut variables = vec![
             ("KVD_EVENT", change_event(change).into()),
             ("KVD_KEY", OsString::from_vec(without_zero(&change.key))),
             ("KVD_REVISION", change.revision.to_string().into()),
         ];
         variables.extend(event.variables());
-        let (mut feed, input) = pipe().map_err(fault)?;
-        let input = input.into_blocking_fd().map_err(fault)?;
-        let job =
-            Job::start(&self.command, &variables, Some(input), Launch::Direct).map_err(fault)?;
-        let job = self.running.insert(job);
-        if let Some(item) = &change.now {
-            // A command need not read its input.
-            let _ = feed.write_all(&item.value).await;
-        }
-        drop(feed);
-        let code = job.wait().await;
-        job.release();
-        self.running = None;
+        let value = change.now.as_ref().map_or(&[][..], |item| &item.value);
+        let code = self.runner.run(&variables, value).await?;
         if code != 0 {
             printer.note(format_args!(
                 "note: the command exited with code {code} for {}",

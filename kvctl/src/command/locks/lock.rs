@@ -7,6 +7,7 @@ use kvd_api::lease::LEASE_TTL_MS_MIN;
 use kvd_client::client::{Client, ClientError, Lock};
 use tokio::time::{Instant, sleep_until, timeout};
 
+use super::supervised::{self, ended};
 use crate::cli::{ElectArgs, LockArgs};
 use crate::command::{Answer, argument, shown};
 use crate::connect::Session;
@@ -16,10 +17,11 @@ use crate::duration::format_duration;
 use crate::escape::printable;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
-use crate::job::{Job, Launch, Unstoppable};
+use crate::job::Unstoppable;
 use crate::output::Sentence;
 use crate::signals::Signals;
 
+const TTL_MIN: Duration = Duration::from_millis(LEASE_TTL_MS_MIN);
 /// Killed processes get this time to end before the lease can, or this part of the time to live if
 /// that is more.
 const KILL_TIME_MIN: Duration = Duration::from_millis(100);
@@ -30,10 +32,14 @@ const HOLDER_PATIENCE: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(200);
 
 pub(crate) async fn lock(
-    args: LockArgs,
+    mut args: LockArgs,
     has_timeout: bool,
     session: &Session,
 ) -> Result<Answer, Fault> {
+    if args.at_least.is_some_and(|time| time < TTL_MIN) {
+        return Err(Fault::usage("--at-least is less than a second"));
+    }
+    args.no_wait |= args.at_least.is_some();
     let grace = grace(&args)?;
     let client = session.client();
     let ran = lock_and_run(&args, has_timeout, grace, &client, session).await;
@@ -41,8 +47,10 @@ pub(crate) async fn lock(
     ran
 }
 
+/// With `--at-least`, this is what is left of the lease when its renewals begin.
 fn ttl(args: &LockArgs) -> Duration {
-    args.ttl.max(Duration::from_millis(LEASE_TTL_MS_MIN))
+    let most = args.at_least.map_or(Duration::MAX, |time| time / 2);
+    args.ttl.max(TTL_MIN).min(most)
 }
 
 /// A new holder is certain of half of the time to live. The grace and the time to kill must fit in.
@@ -52,8 +60,13 @@ fn grace(args: &LockArgs) -> Result<Duration, Fault> {
     match args.grace {
         Some(grace) if grace > most => {
             let most = format_duration(most);
+            let bound = if ttl == args.ttl.max(TTL_MIN) {
+                "two fifths of --ttl"
+            } else {
+                "a fifth of --at-least"
+            };
             Err(
-                Fault::usage(format!("--grace is more than {most}, two fifths of --ttl"))
+                Fault::usage(format!("--grace is more than {most}, {bound}"))
                     .with_help("raise --ttl: the command must exit before the lock expires"),
             )
         }
@@ -83,7 +96,11 @@ async fn lock_and_run(
     };
     let (name, holder) = (&args.name, Bytes::from(this_process()));
     let lock = if args.no_wait {
-        let tried = client.try_lock_unless(name, holder, args.ttl, give_up);
+        let (lease_ttl, quiet) = match args.at_least {
+            Some(time) => (time, time - ttl(args)),
+            None => (args.ttl, Duration::ZERO),
+        };
+        let tried = client.try_lock_unless(name, holder, lease_ttl, quiet, give_up);
         match tried.await {
             // The code for an unknown outcome would say that the command has run.
             Err(ClientError::Unknown { .. }) => return Err(no_answer(args)),
@@ -103,7 +120,14 @@ async fn lock_and_run(
         };
     };
     let ran = run_locked(&lock, args, grace, &mut signals, session).await;
-    leave(lock, session).await;
+    if args.at_least.is_some() && !lock.is_lost() {
+        // A signal drops the lock, which releases it.
+        if let Ok(false) = signals.interrupt(lock.leave_after_ttl()).await {
+            note_unconfirmed("--at-least", session);
+        }
+    } else {
+        leave(lock, session).await;
+    }
     ran
 }
 
@@ -146,9 +170,13 @@ async fn wait(
 /// Lets others go on at once.
 async fn leave(lock: Lock, session: &Session) {
     if !lock.leave().await {
-        let note = "note: the cluster has not confirmed the release; the lock is free after --ttl";
-        session.printer.note(note);
+        note_unconfirmed("--ttl", session);
     }
+}
+
+fn note_unconfirmed(option: &str, session: &Session) {
+    let note = "note: the cluster has not confirmed the release; the lock is free after";
+    session.printer.note(format_args!("{note} {option}"));
 }
 
 fn no_answer(args: &LockArgs) -> Fault {
@@ -169,7 +197,12 @@ async fn not_free(client: &Client, args: &LockArgs, session: &Session) -> Fault 
         Ok(Err(error)) => return error.into(),
     };
     let waited = format_duration(session.options.timeout);
-    let (when, help) = if args.no_wait {
+    let (when, help) = if args.at_least.is_some() {
+        (
+            String::new(),
+            "the command runs elsewhere, or has run within --at-least",
+        )
+    } else if args.no_wait {
         (String::new(), "without --no-wait, kvctl waits for it")
     } else {
         (format!(" within {waited}"), "wait longer with --timeout")
@@ -200,46 +233,24 @@ async fn run_locked(
     session: &Session,
 ) -> Result<Answer, Fault> {
     let fence = ("KVD_LOCK_FENCE", lock.fence().to_string().into());
-    let mut job = Job::start(&args.command, &[fence], None, Launch::Tied).map_err(|error| {
-        Fault::new(
-            ExitCode::Internal,
-            format!("cannot start the command: {error}"),
-        )
-    })?;
+    let mut job = supervised::start(&args.command, &[fence])?;
     let notice = grace + KILL_TIME_MIN.max(ttl(args) / KILL_TIMES_PER_TTL);
-    let is_lost = loop {
-        tokio::select! {
-            biased;
-            _ = job.wait() => {
-                // Output may still be on its way, as in `pg_dump > >(gzip >file)`.
-                tokio::select! {
-                    _ = timeout(grace, job.wait_for_all()) => {}
-                    () = lock.lost_within(notice) => {}
-                    _ = signals.next() => {}
-                }
-                break false;
-            }
-            () = lock.lost_within(notice) => break true,
-            signal = signals.next() => {
-                if !signal.is_ctrl_c {
-                    break false;
-                }
-                // The command decides when to end.
-                job.pass_on_ctrl_c();
-            }
-        }
+    let (has_ended, is_lost) = tokio::select! {
+        biased;
+        signal = supervised::until_end(&mut job, signals) => (signal.is_none(), false),
+        () = lock.lost_within(notice) => (false, true),
     };
+    if has_ended {
+        tokio::select! {
+            () = supervised::let_others_end(&mut job, grace, signals) => {}
+            () = lock.lost_within(notice) => {}
+        }
+    }
     let stopped = job.stop(grace).await;
     if is_lost {
         return Err(lost(lock, stopped));
     }
-    if let Err(unstoppable) = stopped {
-        if job.code().is_none() {
-            return Err(unstoppable.into());
-        }
-        session.printer.note(format_args!("note: {unstoppable}"));
-    }
-    Ok(ended(ExitCode::Command(job.wait().await)))
+    supervised::outcome(job, stopped, &session.printer).await
 }
 
 fn lost(lock: &Lock, stopped: Result<(), Unstoppable>) -> Fault {
@@ -263,10 +274,6 @@ fn why_lost(lock: &Lock, otherwise: &str) -> String {
         Some(why) => format!("its right has ended: {}", printable(why.as_bytes())),
         None => otherwise.to_owned(),
     }
-}
-
-fn ended(code: ExitCode) -> Answer {
-    Answer { view: None, code }
 }
 
 /// Who holds the lock, for others to read.

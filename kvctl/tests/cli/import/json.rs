@@ -62,11 +62,11 @@ fn an_error_names_its_line() {
     for (content, why) in [
         (
             "[\n{\"key\": \"a\", \"value\": \"1\"},\n]",
-            "line 3: is not JSON: a comma follows",
+            "line 3: is not JSON: trailing comma",
         ),
         (
             "[\n{\"key\": \"a\", \"value\": \"1\"}",
-            "found the end of the file",
+            "line 2: is not JSON: the file ends too early",
         ),
         ("[\n{\"key\": \"a\"}]", "line 2: has no \"value\""),
         (
@@ -78,15 +78,13 @@ fn an_error_names_its_line() {
             "\"key\": expected a string",
         ),
         ("[[\"a\", \"1\"]]", "expected an object"),
-        (
-            "// note\n{}",
-            "line 1: expected an object in JSON, but found the comment",
-        ),
+        ("// note\n{}", "no comments"),
         (
             "{\"a\": \"1\",\n\"b\": null}",
             "line 2: the value of `b` is null",
         ),
         ("{\"a\": {\"b\": \"1\"}}", "is nested"),
+        (" \n", "is empty"),
         ("{\"a\": 01}", "is not JSON"),
         ("{\"a\": \"1\"}\n{\"a\": \"2\"}\n", "line 1: has no \"key\""),
     ] {
@@ -117,9 +115,80 @@ fn only_the_fields_of_kvctl_are_ignored_without_a_warning() {
 }
 
 #[test]
-fn export_of_consul_is_decoded_only_on_request() {
-    let export = |value| json!([{ "key": "a", "flags": 0, "value": value }]).to_string();
-    assert_read("a.json", export("cmVk"), &["--base64"], &[("a", "red")], "");
-    assert_refused("a.json", export("red!"), &["--base64"], &["not base64"]);
-    assert_read("a.json", export("true"), &[], &[("a", "true")], "--base64");
+fn dumps_of_consul_and_etcd_are_decoded() {
+    let pairs = [("a", "red"), ("b", "")];
+    let export = r#"[{"key":"a","flags":0,"value":"cmVk"},{"key":"b","flags":0,"value":""}]"#;
+    let api = r#"[{"LockIndex":0,"Key":"a","Flags":0,"Value":"cmVk","CreateIndex":5,"ModifyIndex":5},
+        {"LockIndex":0,"Key":"b","Flags":0,"Value":null,"CreateIndex":5,"ModifyIndex":5}]"#;
+    let first = r#"{"key":"YQ==","create_revision":2,"mod_revision":2,"version":1,"value":"cmVk"}"#;
+    let second = r#"{"key":"Yg==","create_revision":"3","mod_revision":"3","version":"1"}"#;
+    let header = r#""header":{"revision":3,"raft_term":2}"#;
+    let dump = format!(r#"{{{header},"kvs":[{first},{second}],"count":2}}"#);
+    for content in [
+        export,
+        api,
+        &dump,
+        &format!("[{first},{second}]"),
+        &format!("{first}\n{second}"),
+    ] {
+        for options in [&[][..], &["--base64"]] {
+            assert_read("a.json", content, options, &pairs, "decoded");
+        }
+        assert_eq!(
+            preview("a.json", content.as_bytes(), &[])["warnings"],
+            json!([])
+        );
+    }
+    assert_read(
+        "a.json",
+        first,
+        &["--prefix", "p/"],
+        &[("p/a", "red")],
+        "etcd",
+    );
+    assert_read("a.json", format!("{{{header}}}"), &[], &[], "");
+    assert_warned(
+        "a.json",
+        &dump.replace(r#""count":2"#, r#""more":true"#),
+        2,
+        "cut",
+    );
+    assert_refused(
+        "a.json",
+        export.replace("cmVk", "red!"),
+        &[],
+        &["not base64", "--raw"],
+    );
+    assert_read(
+        "a.json",
+        export,
+        &["--format", "json", "--raw"],
+        &[("a", "cmVk"), ("b", "")],
+        "",
+    );
+}
+
+#[test]
+fn bare_items_of_kvctl_are_not_taken_for_a_dump_of_etcd() {
+    let items = |key| {
+        format!(
+            r#"[{{"create_revision":2,"key":"{key}","mod_revision":2,"value":"8080","version":1}}]"#
+        )
+    };
+    assert_read("a.json", items("db/port"), &[], &[("db/port", "8080")], "");
+    assert_refused(
+        "a.json",
+        items("port"),
+        &[],
+        &["may be text, or base64", "--raw"],
+    );
+    let whole = format!(r#"{{"items":{},"v":1}}"#, items("port"));
+    assert_read("a.json", whole, &[], &[("port", "8080")], "");
+    assert_read(
+        "a.json",
+        r#"{"items":10,"kvs":"x"}"#,
+        &[],
+        &[("items", "10"), ("kvs", "x")],
+        "",
+    );
 }

@@ -30,6 +30,8 @@ const LINES: &[&str] = &[
     "incr number",
     "import pairs.tsv",
     "import pairs.tsv --dry-run",
+    "apply tree.env --prefix tree-N/",
+    "apply tree.env --prefix other/ --dry-run",
     "export",
     "backup save backup-N",
     "backup inspect backup",
@@ -120,6 +122,7 @@ const LINES: &[&str] = &[
     "lease revoke --without-keys --dry-run",
     "lease revoke --without-keys",
     "lock job -- true",
+    "register service here -- true",
     "shell",
     "node reload",
     "node log-level info --for 1m",
@@ -137,7 +140,7 @@ const LINES: &[&str] = &[
 ];
 
 /// Commands without JSON of their own.
-const NO_SCHEMA: [&str; 4] = ["completions", "lock", "schema", "shell"];
+const NO_SCHEMA: [&str; 5] = ["completions", "lock", "register", "schema", "shell"];
 
 /// Whether the schema is written, and new fields are added to the files that list them.
 fn is_updating() -> bool {
@@ -205,7 +208,7 @@ fn check_output(line: &str, format: &str, text: &str) {
         // These print a script, or what their own command prints.
         _ if line.starts_with("completions") => assert!(text.contains("complete -o"), "{text}"),
         _ if line == "schema" => assert!(text.contains("\"$defs\""), "{text}"),
-        _ if line.starts_with("lock") => assert_eq!(text, ""),
+        _ if line.starts_with("lock") || line.starts_with("register") => assert_eq!(text, ""),
         "json" if line.starts_with("top") || line.starts_with("watch") => {
             text.lines().for_each(|it| check_object(it, line))
         }
@@ -233,6 +236,7 @@ fn prepare(cluster: &Cluster) {
     let missing: Vec<&String> = commands.iter().filter(|it| !known(it)).collect();
     assert!(missing.is_empty(), "lines for {missing:?} are missing here");
 
+    std::fs::write(cluster.home().join("tree.env"), "a=1\n").expect("a file");
     std::fs::write(cluster.home().join("pairs.tsv"), "a\t1\nb/c\t2\n").expect("a file");
     std::fs::write(cluster.home().join("line"), "put a 1\n").expect("a file");
     std::fs::write(cluster.home().join("steps"), "put a 1\nget a\n").expect("a file");

@@ -129,10 +129,7 @@ impl Dotenv {
         check_no_expansion(&text)?;
         let value = unescape(&text)?;
         if value != text {
-            let why = format!(
-                "the backslashes of {} may be escapes, or text",
-                shown(&text)
-            );
+            let why = "the backslashes in the value may be escapes, or text";
             let doubt = InputError::new(why).with_help(RAW_HELP).at(line);
             report.warn(&doubt, "they are read as escapes");
         }
@@ -181,21 +178,21 @@ fn check_after_quote(after: &[u8], line: u64, report: &mut FileReport) -> Result
     Ok(())
 }
 
-fn two_readings(text: &[u8], what: &str, other: &str) -> InputError {
-    let why = format!("{what} in {} may be text, or {other}", shown(text));
+/// The value is not shown, because it is often a secret.
+fn two_readings(what: &str, other: &str) -> InputError {
+    let why = format!("{what} in the value may be text, or {other}");
     InputError::new(why).with_help(RAW_HELP)
 }
 
 fn check_unquoted(value: &[u8]) -> Result<(), InputError> {
     if value.contains(&b'#') {
-        return Err(two_readings(value, "the #", "begin a comment"));
+        return Err(two_readings("the #", "begin a comment"));
     }
     if value.contains(&b'\\') {
-        return Err(two_readings(value, "the backslash", "an escape"));
+        return Err(two_readings("the backslash", "an escape"));
     }
     if value.contains(&b'\t') {
         return Err(two_readings(
-            value,
             "the tab",
             "separate a key from its value in tsv",
         ));
@@ -205,11 +202,7 @@ fn check_unquoted(value: &[u8]) -> Result<(), InputError> {
 
 fn check_no_expansion(text: &[u8]) -> Result<(), InputError> {
     if text.contains(&b'`') {
-        return Err(two_readings(
-            text,
-            "the backtick",
-            "a quote, or begin a command",
-        ));
+        return Err(two_readings("the backtick", "a quote, or begin a command"));
     }
     let begins_variable = |byte: u8| byte.is_ascii_alphanumeric() || b"_{($@*#?!-".contains(&byte);
     if text
@@ -217,7 +210,6 @@ fn check_no_expansion(text: &[u8]) -> Result<(), InputError> {
         .any(|it| it[0] == b'$' && begins_variable(it[1]))
     {
         Err(two_readings(
-            text,
             "the $",
             "begin a variable, which import does not expand",
         ))
@@ -235,7 +227,7 @@ fn unescape(text: &[u8]) -> Result<Vec<u8>, InputError> {
             b'\\' => match bytes.next() {
                 Some(b'n') => b'\n',
                 Some(escaped @ (b'"' | b'\\')) => escaped,
-                Some(_) | None => return Err(two_readings(text, "a backslash", "an escape")),
+                Some(_) | None => return Err(two_readings("a backslash", "an escape")),
             },
             byte => byte,
         });

@@ -1,12 +1,12 @@
 //! Decodes a file to UTF-8: converts UTF-16 and Windows-1252, and removes the byte order mark.
 
-use std::collections::VecDeque;
-use std::io::{self, BufRead as _, BufReader, ErrorKind, Read};
+use std::io::{self, ErrorKind, Read};
 
-use encoding_rs::DecoderResult::{self, Malformed};
-use encoding_rs::{UTF_16BE, UTF_16LE, WINDOWS_1252};
+use encoding_rs::WINDOWS_1252;
+use encoding_rs_io::DecodeReaderBytesBuilder;
 use kvd_api::etcd;
 
+use super::error::InputError;
 use crate::cli::TextEncoding;
 
 /// A source of bytes, which is read on its own thread.
@@ -49,67 +49,37 @@ pub(super) fn decode(
         let why = format!("the file {what}; save it as UTF-8");
         Err(io::Error::new(ErrorKind::InvalidData, why))
     };
-    let (mark_bytes, encoding) = match start.as_slice() {
+    let encoding = match start.as_slice() {
         [0xff, 0xfe, 0, 0] | [0, 0, 0xfe, 0xff] => return refuse("is UTF-32"),
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => (2, Encoding::Utf16),
-        [0xef, 0xbb, 0xbf, ..] => (3, Encoding::Utf8),
-        _ if given == Some(TextEncoding::Bytes) => (0, Encoding::Unmarked),
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Encoding::Utf16,
+        [0xef, 0xbb, 0xbf, ..] => Encoding::Utf8,
+        _ if given == Some(TextEncoding::Bytes) => Encoding::Unmarked,
         [b'P', b'K', 3, 4] => return refuse("is a workbook or a zip archive, not text"),
         [0x1f, 0x8b, ..] => return refuse("is compressed with gzip, not text"),
         [a, 0, b, 0] | [0, a, 0, b] if *a != 0 && *b != 0 => {
             return refuse("looks like UTF-16 without a byte order mark");
         }
-        _ if given == Some(TextEncoding::Windows1252) => (0, Encoding::Windows1252),
-        _ => (0, Encoding::Unmarked),
+        _ if given == Some(TextEncoding::Windows1252) => Encoding::Windows1252,
+        _ => Encoding::Unmarked,
     };
-    let is_big_endian = start.first() == Some(&0xfe);
-    let rest = io::Cursor::new(start.split_off(mark_bytes)).chain(input);
-    let source = match encoding {
-        Encoding::Unmarked | Encoding::Utf8 => return Ok((Box::new(rest), encoding)),
-        Encoding::Utf16 if is_big_endian => UTF_16BE,
-        Encoding::Utf16 => UTF_16LE,
-        Encoding::Windows1252 => WINDOWS_1252,
-    };
-    let decoded = Decoded {
-        input: BufReader::new(rest),
-        decoder: source.new_decoder_without_bom_handling(),
-        ready: VecDeque::new(),
-        end: None,
-    };
+    let decoded = DecodeReaderBytesBuilder::new()
+        .encoding((encoding == Encoding::Windows1252).then_some(WINDOWS_1252))
+        .utf8_passthru(true)
+        .strip_bom(true)
+        .build(io::Cursor::new(start).chain(input));
     Ok((Box::new(decoded), encoding))
 }
 
-/// Bytes decoded at a time.
-const DECODED_BYTES: usize = 8 << 10;
-
-struct Decoded<R> {
-    input: BufReader<R>,
-    decoder: encoding_rs::Decoder,
-    ready: VecDeque<u8>,
-    /// Why no text follows the ready one.
-    end: Option<DecoderResult>,
-}
-
-impl<R: Read> Read for Decoded<R> {
-    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        while self.ready.is_empty() && self.end.is_none() {
-            let bytes = self.input.fill_buf()?;
-            let mut text = String::with_capacity(DECODED_BYTES);
-            let (result, taken) = self.decoder.decode_to_string_without_replacement(
-                bytes,
-                &mut text,
-                bytes.is_empty(),
-            );
-            self.end = (bytes.is_empty() || matches!(result, Malformed(..))).then_some(result);
-            self.input.consume(taken);
-            self.ready = text.into_bytes().into();
+impl Encoding {
+    /// Refuses decoded text with the character that stands for a damaged one.
+    pub(super) fn check(self, text: &[u8]) -> Result<(), InputError> {
+        if self == Encoding::Utf16
+            && String::from_utf8_lossy(text).contains(char::REPLACEMENT_CHARACTER)
+        {
+            let why = "is not valid UTF-16, or has the replacement character U+FFFD";
+            return Err(InputError::new(why).with_help("save the file as UTF-8"));
         }
-        if self.ready.is_empty() && matches!(self.end, Some(Malformed(..))) {
-            // Every byte is valid in Windows-1252.
-            let why = "is not valid UTF-16";
-            return Err(io::Error::new(ErrorKind::InvalidData, why));
-        }
-        self.ready.read(into)
+        Ok(())
     }
 }
 
@@ -146,14 +116,6 @@ mod tests {
     }
 
     #[test]
-    fn text_before_an_invalid_unit_is_delivered_so_that_the_error_has_its_line() {
-        let (mut input, _) = decode(Box::new(&b"\xff\xfea\0b\0\n\0\0\xdcc\0"[..]), None).unwrap();
-        let mut text = Vec::new();
-        input.read_to_end(&mut text).unwrap_err();
-        assert_eq!(text, b"ab\n");
-    }
-
-    #[test]
     fn unsupported_and_invalid_encodings_are_named() {
         let cases: [(&[u8], &str); 6] = [
             (b"c\0o\0l\0", "looks like UTF-16"),
@@ -164,7 +126,9 @@ mod tests {
             (b"\xff\xfea\0\0\xd8", "not valid UTF-16"),
         ];
         for (bytes, why) in cases {
-            let error = decoded(bytes).unwrap_err().to_string();
+            let read = decoded(bytes).map_err(InputError::from);
+            let checked = read.and_then(|(text, encoding)| encoding.check(text.as_bytes()));
+            let error = checked.unwrap_err().to_string();
             assert!(error.contains(why), "{error}");
         }
     }

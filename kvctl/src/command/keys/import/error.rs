@@ -5,6 +5,9 @@ use std::{fmt, io};
 /// Characters of a key or value that a message shows.
 const SHOWN_CHARS: usize = 60;
 
+pub(super) const ENCODING_HELP: &str =
+    "save the file as UTF-8; or --encoding windows-1252 converts it";
+
 /// Why the input cannot be read further.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct InputError {
@@ -51,6 +54,24 @@ impl fmt::Display for InputError {
 impl From<io::Error> for InputError {
     fn from(error: io::Error) -> InputError {
         InputError::new(error)
+    }
+}
+
+/// The caller adds the line, because serde_json may have read only a part of the file.
+pub(super) fn not_json(error: &serde_json::Error) -> InputError {
+    let message = error.to_string();
+    let why = message
+        .rsplit_once(" at line ")
+        .map_or(&*message, |(why, _)| why);
+    if why == "invalid unicode code point" {
+        InputError::new("is not UTF-8").with_help(ENCODING_HELP)
+    } else if error.is_syntax() {
+        let help = "JSON has no comments, no single quotes, and no comma after the last element";
+        InputError::new(format!("is not JSON: {why}")).with_help(help)
+    } else if error.is_eof() {
+        InputError::new("is not JSON: the file ends too early")
+    } else {
+        InputError::new(why)
     }
 }
 

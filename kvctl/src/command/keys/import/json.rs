@@ -1,278 +1,319 @@
-//! Reads JSON. A record is an object with `key` and `value`. A file has:
+//! Reads JSON as a stream. A record is an object with `key` and `value`. A file has:
 //!
 //! - records one after the other, as in JSON Lines,
 //! - an array of records,
-//! - an object with such an array as `items`, as `kvctl get` and `export` print it, or
+//! - an object with such an array, as `items` from `kvctl` or as `kvs` from etcd, or
 //! - one flat object, whose names are the keys.
 
 mod members;
-mod scanner;
+mod meter;
+mod records;
 
-use std::collections::VecDeque;
+use std::fmt;
+use std::io::{BufReader, Read};
 
-use self::members::Member;
-use self::scanner::Scanner;
+use serde::de::{self, DeserializeSeed, MapAccess, SeqAccess, Unexpected, Visitor};
+use serde_json::Deserializer;
+use serde_json::de::IoRead;
+use serde_json::value::{RawValue, to_raw_value};
+
+use self::members::{Member, Object};
+use self::meter::Meter;
+use self::records::{List, Records};
 use super::encoding::Input;
-use super::error::{InputError, shown};
+use super::error::{InputError, not_json, shown};
 use super::lines::RECORD_BYTES_MAX;
 use super::options::ReadOptions;
-use super::pairs::Pair;
-use super::report::FileReport;
+use super::pairs::Sink;
 use crate::cli::ImportFormat;
 
 /// The most members of a record. An object with more is flat, and is not kept in memory.
 const MEMBERS_MAX: usize = 1024;
 
-pub(super) struct Json {
-    scanner: Scanner,
+struct Reader<'a, 'b> {
     /// The format by the options or the name of the file.
     format: ImportFormat,
-    options: ReadOptions,
-    place: Place,
-    /// The first member beside `items`, and whether `kvctl` has printed their object.
-    beside_items: Option<InputError>,
-    is_of_kvctl: bool,
+    options: &'a ReadOptions,
+    meter: &'a Meter,
+    sink: &'a mut Sink<'b>,
+    records: Records<'a>,
+    /// No outermost value is complete yet.
+    is_first: bool,
+    /// Our own error, which serde's cannot carry.
+    failure: Option<InputError>,
 }
 
-/// Where the scanner is.
+/// Reads one value.
+struct Visit<'r, 'a, 'b>(&'r mut Reader<'a, 'b>, Place);
+
+#[derive(Clone, Copy, PartialEq)]
 enum Place {
-    /// Outside of all arrays and objects.
-    Outside { is_first: bool },
-    /// In an array of records, which may be the `items` of an object.
-    Array { is_first: bool, is_items: bool },
-    /// In a flat object, or behind it. `read` are its members that were not returned yet.
-    Flat {
-        read: VecDeque<Member>,
-        is_open: bool,
-    },
+    Outside,
+    /// In an array of records.
+    Element,
+    /// Behind a name that may have such an array.
+    Behind(List),
 }
 
-/// Where the reading of an object stopped.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Stop {
-    End,
-    /// In the array `items`.
-    Items,
-    /// After too many members for a record.
-    Limit,
+enum Found {
+    Object(Object),
+    Scalar(Box<RawValue>),
+    /// Its pairs have gone to the sink.
+    Pairs,
 }
 
-impl Json {
-    pub(super) fn new(
-        input: Input,
-        skipped: u64,
-        format: ImportFormat,
-        options: &ReadOptions,
-    ) -> Json {
-        Json {
-            scanner: Scanner::new(input, skipped + 1),
-            format,
-            options: options.clone(),
-            place: Place::Outside { is_first: true },
-            beside_items: None,
-            is_of_kvctl: false,
-        }
+/// Passes the pairs of an input to the sink. The input follows `skipped` lines.
+pub(super) fn read(
+    input: Input,
+    skipped: u64,
+    format: ImportFormat,
+    options: &ReadOptions,
+    sink: &mut Sink<'_>,
+) -> Result<(), InputError> {
+    let meter = Meter::after(skipped);
+    let mut json = Deserializer::from_reader(BufReader::new(meter.measure(input)));
+    let mut reader = Reader {
+        format,
+        options,
+        meter: &meter,
+        sink,
+        records: Records::new(options),
+        is_first: true,
+        failure: None,
+    };
+    if format != ImportFormat::Jsonl && reader.is_at_end(&mut json)? {
+        return Err(InputError::new("is empty, and so is not JSON"));
     }
-
-    pub(super) fn position(&self) -> usize {
-        self.scanner.position
+    while !reader.is_at_end(&mut json)? {
+        reader.outermost(&mut json)?;
+        reader.is_first = false;
     }
+    Ok(())
+}
 
-    pub(super) fn next(&mut self, report: &mut FileReport) -> Result<Option<Pair>, InputError> {
-        loop {
-            let outside = Place::Outside { is_first: false };
-            let pair = match std::mem::replace(&mut self.place, outside) {
-                Place::Outside { .. } if self.scanner.peek()?.is_none() => return Ok(None),
-                Place::Outside { is_first } => self.outside(is_first, report)?,
-                Place::Array { is_first, is_items } => self.element(is_first, is_items, report)?,
-                Place::Flat { read, is_open } => self.flat(read, is_open, report)?,
-            };
-            if pair.is_some() {
-                return Ok(pair);
-            }
-        }
-    }
-
-    /// Enters an array or an object, or reads a record.
-    fn outside(
+impl Reader<'_, '_> {
+    fn is_at_end(
         &mut self,
-        is_first: bool,
-        report: &mut FileReport,
-    ) -> Result<Option<Pair>, InputError> {
-        let line = self.scanner.line;
-        let takes_records = self.format != ImportFormat::JsonObject;
-        if takes_records && self.scanner.take(b'[')? {
-            self.enter_array(false, report);
-            return Ok(None);
+        json: &mut Deserializer<IoRead<impl Read>>,
+    ) -> Result<bool, InputError> {
+        match json.end() {
+            Err(error) if error.is_io() => Err(self.explain(&error)),
+            ended => Ok(ended.is_ok()),
         }
-        let (members, stop) = self.members(takes_records)?;
-        if takes_records {
-            members::check_no_failure(&members, line)?;
-        }
-        if stop == Stop::Items {
-            members
-                .iter()
-                .try_for_each(|member| self.ignore(member, report))?;
-            self.enter_array(true, report);
-            return Ok(None);
-        }
-        if !takes_records || is_first && self.is_flat(&members, stop, line)? {
-            if self.options.given.base64 {
-                self.options.check(ImportFormat::JsonObject)?;
+    }
+
+    fn explain(&mut self, error: &serde_json::Error) -> InputError {
+        let explained = self.failure.take().unwrap_or_else(|| not_json(error));
+        explained.at(self.meter.line())
+    }
+
+    /// Carries the outcome of our own code through a visitor.
+    fn pass<T, E: de::Error>(&mut self, outcome: Result<T, InputError>) -> Result<T, E> {
+        outcome.map_err(|error| E::custom(self.failure.insert(error)))
+    }
+
+    fn outermost(&mut self, json: &mut Deserializer<IoRead<impl Read>>) -> Result<(), InputError> {
+        let found = Visit(self, Place::Outside).deserialize(&mut *json);
+        if let Found::Object(object) = found.map_err(|error| self.explain(&error))? {
+            if self.format != ImportFormat::JsonObject {
+                object.check_no_failure()?;
+                if object.is_empty_dump() {
+                    return Ok(());
+                }
             }
-            report.format = ImportFormat::JsonObject;
-            self.place = Place::Flat {
-                read: members.into(),
-                is_open: stop == Stop::Limit,
-            };
-            return Ok(None);
+            if self.is_flat(&object, json)? {
+                self.flat(object.members)?;
+            } else {
+                self.sink.report.format = ImportFormat::Jsonl;
+                self.record(&object, None)?;
+            }
         }
-        report.format = ImportFormat::Jsonl;
-        self.record(&members, stop, line, report).map(Some)
+        if self.sink.report.format == ImportFormat::JsonObject && !self.is_at_end(json)? {
+            let why = "expected nothing after an object of keys and values";
+            return Err(InputError::new(why).at(self.meter.line()));
+        }
+        Ok(())
     }
 
-    fn enter_array(&mut self, is_items: bool, report: &mut FileReport) {
-        report.format = ImportFormat::Json;
-        self.place = Place::Array {
-            is_first: true,
-            is_items,
-        };
+    fn may_be_flat(&self) -> bool {
+        self.is_first && self.format != ImportFormat::Jsonl && !self.options.names_columns()
     }
 
-    /// Whether the first object of a file is flat, and not a record.
-    fn is_flat(&mut self, members: &[Member], stop: Stop, line: u64) -> Result<bool, InputError> {
-        if self.format == ImportFormat::Jsonl || self.options.names_columns() {
-            return Ok(false);
+    /// Whether an outermost object is flat, and not a record.
+    fn is_flat(
+        &mut self,
+        object: &Object,
+        json: &mut Deserializer<IoRead<impl Read>>,
+    ) -> Result<bool, InputError> {
+        if self.format == ImportFormat::JsonObject || !self.may_be_flat() {
+            return Ok(self.format == ImportFormat::JsonObject);
         }
-        let (of_record, others): (Vec<_>, Vec<_>) = members
-            .iter()
-            .partition(|it| it.is_of_record(&self.options));
-        if stop == Stop::Limit || of_record.is_empty() {
-            return Ok(stop == Stop::Limit || self.scanner.peek()?.is_none());
+        let members = object.members.iter();
+        let (of_record, others): (Vec<_>, Vec<_>) =
+            members.partition(|member| member.is_of_record(self.options));
+        if of_record.is_empty() {
+            return self.is_at_end(json);
         }
-        // `kvctl get` prints a record with further numbers, among them "v".
-        let is_of_kvctl = others.iter().any(|member| member.is_version());
+        // Programs print a record with further numbers.
+        let is_known = object.is_of_kvctl() || object.is_of_consul() || object.has_revisions();
         match others.first() {
-            Some(other)
-                if of_record.len() > 1 && !is_of_kvctl && self.scanner.peek()?.is_none() =>
-            {
+            Some(other) if of_record.len() > 1 && !is_known && self.is_at_end(json)? => {
                 let name = shown(other.name.as_bytes());
                 let why = format!(
                     "the object may be one key with its value, or each name, also {name}, may be a key"
                 );
                 let help = "--format jsonl or --format json-object decides";
-                Err(InputError::new(why).with_help(help).at(line))
+                Err(InputError::new(why).with_help(help).at(object.line))
             }
             Some(_) | None => Ok(false),
         }
     }
 
-    /// Reads the next record of an array, or leaves the array.
-    fn element(
-        &mut self,
-        is_first: bool,
-        is_items: bool,
-        report: &mut FileReport,
-    ) -> Result<Option<Pair>, InputError> {
-        if !self.scanner.has_element(b']', is_first)? {
-            while is_items && let Some(member) = self.next_member()? {
-                self.ignore(&member, report)?;
-            }
-            if let Some(doubt) = self.beside_items.take().filter(|_| !self.is_of_kvctl) {
-                report.warn(&doubt, "only the items are read");
-            }
-            return Ok(None);
+    fn flat(&mut self, members: Vec<Member>) -> Result<(), InputError> {
+        if self.options.given.base64 {
+            self.options.check(ImportFormat::JsonObject)?;
         }
-        self.place = Place::Array {
-            is_first: false,
-            is_items,
+        self.sink.report.format = ImportFormat::JsonObject;
+        for member in members {
+            let pair = member.into_pair(&mut self.sink.report)?;
+            self.sink.take(pair, self.meter.position())?;
+        }
+        Ok(())
+    }
+
+    fn record(&mut self, object: &Object, list: Option<List>) -> Result<(), InputError> {
+        let pair = self.records.pair(object, list, &mut self.sink.report)?;
+        self.sink.take(pair, self.meter.position())
+    }
+
+    fn array<'de, A: SeqAccess<'de>>(
+        &mut self,
+        mut array: A,
+        list: Option<List>,
+    ) -> Result<Found, A::Error> {
+        self.sink.report.format = ImportFormat::Json;
+        while let Some(Found::Object(object)) =
+            array.next_element_seed(Visit(self, Place::Element))?
+        {
+            let taken = self.record(&object, list);
+            self.pass(taken)?;
+        }
+        Ok(Found::Pairs)
+    }
+
+    /// Keeps the members of an object, unless it turns out to be flat or to have a list.
+    fn object<'de, A: MapAccess<'de>>(
+        &mut self,
+        mut map: A,
+        place: Place,
+    ) -> Result<Found, A::Error> {
+        let mut object = Object {
+            line: self.meter.line(),
+            members: Vec::new(),
         };
-        let line = self.scanner.line;
-        let (members, stop) = self.members(false)?;
-        self.record(&members, stop, line, report).map(Some)
-    }
-
-    /// Reads the next member of a flat object, or checks that the file ends with the object.
-    fn flat(
-        &mut self,
-        mut read: VecDeque<Member>,
-        is_open: bool,
-        report: &mut FileReport,
-    ) -> Result<Option<Pair>, InputError> {
-        if read.is_empty() && is_open {
-            read.extend(self.next_member()?);
-        }
-        match read.pop_front() {
-            Some(member) => {
-                self.place = Place::Flat { read, is_open };
-                members::flat(member, report).map(Some)
-            }
-            None if self.scanner.peek()?.is_none() => Ok(None),
-            None => Err(self
-                .scanner
-                .expected("nothing after an object of keys and values")),
-        }
-    }
-
-    fn record(
-        &self,
-        members: &[Member],
-        stop: Stop,
-        line: u64,
-        report: &mut FileReport,
-    ) -> Result<Pair, InputError> {
-        if stop == Stop::Limit {
-            let why =
-                format!("an object has more than {MEMBERS_MAX} fields or {RECORD_BYTES_MAX} bytes");
-            return Err(InputError::new(why).at(line));
-        }
-        members::record(members, line, &self.options, report)
-    }
-
-    /// Passes over a member beside `items`.
-    fn ignore(&mut self, member: &Member, report: &mut FileReport) -> Result<(), InputError> {
-        if member.is_of_record(&self.options) {
-            let why = "the object has \"items\", and also a key or value of its own";
-            return Err(InputError::new(why).at(member.value.line));
-        }
-        self.is_of_kvctl |= member.is_version();
-        self.beside_items.get_or_insert_with(|| {
-            let name = shown(member.name.as_bytes());
-            InputError::new(format!("{name} beside \"items\" may be a key")).at(member.value.line)
-        });
-        report.ignore(member.name.as_bytes());
-        member.value.parse().map(drop)
-    }
-
-    /// Enters an object and reads its members, as far as a record can reach.
-    fn members(&mut self, may_have_items: bool) -> Result<(Vec<Member>, Stop), InputError> {
-        if !self.scanner.take(b'{')? {
-            return Err(self.scanner.expected("an object"));
-        }
-        let mut members: Vec<Member> = Vec::new();
-        let end = self.scanner.position + RECORD_BYTES_MAX;
-        while self.scanner.has_element(b'}', members.is_empty())? {
-            let name = self.scanner.name()?;
-            let is_record = || members.iter().any(|it| it.is_of_record(&self.options));
-            if may_have_items && name == "items" && !is_record() && self.scanner.take(b'[')? {
-                return Ok((members, Stop::Items));
-            }
-            let value = self.scanner.value()?;
-            members.push(Member { name, value });
-            if members.len() > MEMBERS_MAX || self.scanner.position > end {
-                return Ok((members, Stop::Limit));
+        let is_outside = place == Place::Outside;
+        let may_have_list = is_outside && self.format != ImportFormat::JsonObject;
+        let (mut bytes, mut found_list, mut is_flat) = (0, None, false);
+        while let Some(name) = map.next_key::<String>()? {
+            let line = self.meter.begin_value();
+            let list = List::named(&name).filter(|_| may_have_list && !is_flat);
+            let value = match list.filter(|_| !object.has_part_of_record(self.options)) {
+                None => map.next_value()?,
+                Some(list) => match map.next_value_seed(Visit(self, Place::Behind(list)))? {
+                    Found::Scalar(value) => value,
+                    Found::Object(_) | Found::Pairs => {
+                        found_list = Some(list);
+                        continue;
+                    }
+                },
+            };
+            bytes += name.len() + value.get().len();
+            object.members.push(Member { name, line, value });
+            if is_flat || object.members.len() > MEMBERS_MAX || bytes > RECORD_BYTES_MAX {
+                is_flat =
+                    is_outside && found_list.is_none() && (self.may_be_flat() || !may_have_list);
+                let taken = if is_flat {
+                    self.flat(std::mem::take(&mut object.members))
+                } else {
+                    let why = format!(
+                        "an object has more than {MEMBERS_MAX} fields or {RECORD_BYTES_MAX} bytes"
+                    );
+                    Err(InputError::new(why).at(object.line))
+                };
+                self.pass(taken)?;
             }
         }
-        Ok((members, Stop::End))
+        if let Some(list) = found_list {
+            let checked = object.check_beside(list, self.options, &mut self.sink.report);
+            self.pass(checked)?;
+        } else if !is_flat {
+            return Ok(Found::Object(object));
+        }
+        Ok(Found::Pairs)
+    }
+}
+
+impl Visit<'_, '_, '_> {
+    fn scalar<E: de::Error>(
+        self,
+        value: impl serde::Serialize,
+        kind: Unexpected<'_>,
+    ) -> Result<Found, E> {
+        match self.1 {
+            Place::Behind(_) => to_raw_value(&value).map(Found::Scalar).map_err(E::custom),
+            Place::Outside | Place::Element => Err(E::invalid_type(kind, &self)),
+        }
+    }
+}
+
+impl<'de> DeserializeSeed<'de> for Visit<'_, '_, '_> {
+    type Value = Found;
+
+    fn deserialize<D: de::Deserializer<'de>>(self, json: D) -> Result<Found, D::Error> {
+        json.deserialize_any(self)
+    }
+}
+
+impl<'de> Visitor<'de> for Visit<'_, '_, '_> {
+    type Value = Found;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self.1 {
+            Place::Outside | Place::Element => "an object",
+            Place::Behind(_) => "an array of keys; --format json-object reads each name as a key",
+        })
     }
 
-    /// Reads a member that follows another one, or the end of the object.
-    fn next_member(&mut self) -> Result<Option<Member>, InputError> {
-        if !self.scanner.has_element(b'}', false)? {
-            return Ok(None);
+    fn visit_seq<A: SeqAccess<'de>>(self, array: A) -> Result<Found, A::Error> {
+        match self.1 {
+            Place::Outside if self.0.format != ImportFormat::JsonObject => {
+                self.0.array(array, None)
+            }
+            Place::Behind(list) => self.0.array(array, Some(list)),
+            Place::Outside | Place::Element => Err(de::Error::invalid_type(Unexpected::Seq, &self)),
         }
-        let name = self.scanner.name()?;
-        let value = self.scanner.value()?;
-        Ok(Some(Member { name, value }))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Found, A::Error> {
+        match self.1 {
+            Place::Outside | Place::Element => self.0.object(map, self.1),
+            Place::Behind(_) => Err(de::Error::invalid_type(Unexpected::Map, &self)),
+        }
+    }
+
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<Found, E> {
+        self.scalar(text, Unexpected::Other("string"))
+    }
+
+    fn visit_u64<E: de::Error>(self, number: u64) -> Result<Found, E> {
+        self.scalar(number, Unexpected::Unsigned(number))
+    }
+
+    fn visit_i64<E: de::Error>(self, number: i64) -> Result<Found, E> {
+        self.scalar(number, Unexpected::Signed(number))
+    }
+
+    fn visit_bool<E: de::Error>(self, truth: bool) -> Result<Found, E> {
+        self.scalar(truth, Unexpected::Bool(truth))
     }
 }

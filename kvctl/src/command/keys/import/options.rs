@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use bytes::Bytes;
+
 use super::error::InputError;
 use crate::cli::{ImportFormat, ReadingArgs, TextEncoding, Treatment};
 
@@ -13,6 +15,8 @@ pub(super) struct ReadOptions {
     pub(super) format_by_name: Option<ImportFormat>,
     /// The input is read only once, and its pairs are written before its end is known.
     pub(super) is_pipe: bool,
+    /// It is put before each key.
+    pub(super) prefix: Bytes,
 }
 
 impl ReadOptions {
@@ -68,7 +72,7 @@ impl ReadOptions {
         let records = &[Tsv, Csv, Json, Jsonl];
         let options: [(&str, bool, &[ImportFormat]); 10] = [
             ("--base64", given.base64, &[Json, Jsonl]),
-            ("--raw", given.raw, &[Tsv, Env]),
+            ("--raw", given.raw, &[Tsv, Env, Json, Jsonl]),
             ("--delimiter", given.delimiter.is_some(), &[Csv]),
             ("--key-column", given.key_column.is_some(), records),
             ("--value-column", given.value_column.is_some(), records),

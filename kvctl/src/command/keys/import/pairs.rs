@@ -6,14 +6,13 @@ use super::apostrophes::Apostrophes;
 use super::dotenv::Dotenv;
 use super::encoding::{Encoding, Input, decode};
 use super::error::InputError;
-use super::json::Json;
 use super::lines::{self, Line, Lines};
 use super::options::ReadOptions;
 use super::repeats::Repeats;
 use super::report::{Change, FileReport};
 use super::table::{Syntax, Table};
 use super::tsv::{Exported, Tsv};
-use super::{csv, header, layout, tsv};
+use super::{csv, header, json, layout, tsv};
 use crate::cli::{ImportFormat, Treatment};
 
 /// The lines from which the separator and the header of a table are detected.
@@ -30,15 +29,23 @@ pub(super) struct Pair {
 /// The pairs of one file.
 pub(super) struct Pairs {
     reader: Reader,
-    repeats: Repeats,
-    /// Findings so far.
-    pub(super) report: FileReport,
+    options: ReadOptions,
+    report: FileReport,
 }
 
 enum Reader {
     Table(Box<Table>),
-    Json(Box<Json>),
+    Json(Start, ImportFormat),
     Dotenv(Box<Dotenv>),
+}
+
+/// Checks and counts the pairs of a reader, and hands them on.
+pub(super) struct Sink<'a> {
+    /// Findings so far.
+    pub(super) report: FileReport,
+    repeats: Repeats,
+    prefix: &'a [u8],
+    taker: &'a mut dyn FnMut(Pair, usize) -> Result<(), InputError>,
 }
 
 impl Pairs {
@@ -56,12 +63,7 @@ impl Pairs {
         let reader = match format {
             Some(
                 format @ (ImportFormat::Json | ImportFormat::Jsonl | ImportFormat::JsonObject),
-            ) => Reader::Json(Box::new(Json::new(
-                start.input,
-                start.skipped,
-                format,
-                options,
-            ))),
+            ) => Reader::Json(start, format),
             Some(ImportFormat::Env) => Reader::Dotenv(Box::new(Dotenv::new(
                 start.lines(options),
                 options.given.raw,
@@ -73,36 +75,53 @@ impl Pairs {
         options.check(report.format)?;
         Ok(Pairs {
             reader,
-            repeats: Repeats::default(),
+            options: options.clone(),
             report,
         })
     }
 
-    /// The next pair; `None` at the end.
+    /// Passes each pair to `taker`, with about the number of bytes that the file has up to it.
     ///
     /// # Errors
-    /// The input cannot be read, or a line is not a pair; the error has its number.
-    pub(super) fn next(&mut self) -> Result<Option<Pair>, InputError> {
-        let pair = match &mut self.reader {
-            Reader::Table(table) => table.next(&mut self.report)?,
-            Reader::Json(json) => json.next(&mut self.report)?,
-            Reader::Dotenv(dotenv) => dotenv.next(&mut self.report)?,
+    /// That of `taker`. The input cannot be read, or a line is not a pair; the error has its number.
+    pub(super) fn for_each(
+        self,
+        mut taker: impl FnMut(Pair, usize) -> Result<(), InputError>,
+    ) -> Result<FileReport, InputError> {
+        let mut sink = Sink {
+            report: self.report,
+            repeats: Repeats::default(),
+            prefix: &self.options.prefix,
+            taker: &mut taker,
         };
-        if let Some(pair) = &pair {
-            check_size(pair).map_err(|error| error.at(pair.line))?;
-            self.report.count(pair);
-            self.repeats.see(pair, &mut self.report);
+        match self.reader {
+            Reader::Table(mut table) => {
+                while let Some(pair) = table.next(&mut sink.report)? {
+                    sink.take(pair, table.lines.position)?;
+                }
+            }
+            Reader::Dotenv(mut dotenv) => {
+                while let Some(pair) = dotenv.next(&mut sink.report)? {
+                    sink.take(pair, dotenv.lines.position)?;
+                }
+            }
+            Reader::Json(start, format) => {
+                json::read(start.input, start.skipped, format, &self.options, &mut sink)?;
+            }
         }
-        Ok(pair)
+        Ok(sink.report)
     }
+}
 
-    /// About how many bytes of the file the pairs so far have taken.
-    pub(super) fn position(&self) -> usize {
-        match &self.reader {
-            Reader::Table(table) => table.lines.position,
-            Reader::Json(json) => json.position(),
-            Reader::Dotenv(dotenv) => dotenv.lines.position,
+impl Sink<'_> {
+    pub(super) fn take(&mut self, mut pair: Pair, position: usize) -> Result<(), InputError> {
+        check(&pair, self.report.encoding).map_err(|error| error.at(pair.line))?;
+        if !self.prefix.is_empty() {
+            pair.key = [self.prefix, &pair.key].concat();
         }
+        self.report.count(&pair);
+        self.repeats.see(&pair, &mut self.report);
+        (self.taker)(pair, position)
     }
 }
 
@@ -223,7 +242,9 @@ fn with_columns(
     ))
 }
 
-fn check_size(pair: &Pair) -> Result<(), InputError> {
+fn check(pair: &Pair, encoding: Encoding) -> Result<(), InputError> {
+    encoding.check(&pair.key)?;
+    encoding.check(&pair.value)?;
     if pair.key.is_empty() {
         return Err(InputError::new("the key is empty"));
     }

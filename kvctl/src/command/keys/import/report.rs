@@ -34,7 +34,8 @@ pub(super) enum Change {
     TsvEscapes,
     Comments,
     Literals,
-    Base64Kept,
+    DumpOfConsul,
+    DumpOfEtcd,
 }
 
 impl Change {
@@ -59,7 +60,8 @@ impl Change {
             Change::SpacesKept => "with the spaces around keys and values",
             Change::Apostrophes => "without the ' that marks a formula as text",
             Change::Comments => "without the comments after values",
-            Change::Base64Kept => "with its values as they are; an export of Consul needs --base64",
+            Change::DumpOfConsul => "with the base64 of Consul's values decoded",
+            Change::DumpOfEtcd => "with the base64 of etcd's keys and values decoded",
             Change::Literals => "with numbers, true and false as they are written",
         };
         format!("{what} (first in line {line})")

@@ -9,7 +9,7 @@ use super::error::InputError;
 use super::options::{ReadOptions, format_by_name};
 use super::pairs::Pairs;
 use super::report::FileReport;
-use crate::cli::ImportArgs;
+use crate::cli::{ImportArgs, TreeFormat};
 use crate::fault::{Fault, NOTHING_WRITTEN};
 
 /// The input file and the options for reading it.
@@ -29,6 +29,14 @@ impl Source {
             .as_deref()
             .expect("an import without a file is from etcd");
         let name = file.display();
+        let is_tree = matches!(
+            TreeFormat::of_name(file),
+            Some(TreeFormat::Yaml | TreeFormat::Toml)
+        );
+        if is_tree && args.reading.format.is_none() {
+            return Err(Fault::usage(format!("{name}: import reads neither YAML nor TOML"))
+                .with_help("kvctl apply makes keys of nested names; --format tsv reads the file as a table"));
+        }
         let fault = |error: io::Error| Fault::usage(format!("{name}: {error}"));
         let mut handle = if file == Path::new("-") {
             File::from(io::stdin().as_fd().try_clone_to_owned().map_err(fault)?)
@@ -53,6 +61,7 @@ impl Source {
                 given: args.reading.clone(),
                 format_by_name: format_by_name(file),
                 is_pipe: !metadata.is_file(),
+                prefix: super::prefix(args)?,
             },
         })
     }
@@ -71,7 +80,8 @@ impl Source {
 
     /// Reads the whole file, so that an error near its end is found before anything is written.
     pub(super) fn check(&self) -> Result<FileReport, Fault> {
-        self.pairs().and_then(read_through).map_err(refusal)
+        let report = self.pairs().and_then(|pairs| pairs.for_each(|_, _| Ok(())));
+        report.map_err(refusal)
     }
 }
 
@@ -91,9 +101,4 @@ impl From<InputError> for Fault {
 /// The error for input that is refused before the first write.
 pub(super) fn refusal(error: InputError) -> Fault {
     Fault::from(error).with_known(NOTHING_WRITTEN)
-}
-
-fn read_through(mut pairs: Pairs) -> Result<FileReport, InputError> {
-    while pairs.next()?.is_some() {}
-    Ok(pairs.report)
 }

@@ -17,12 +17,13 @@ const STATE: [&str; 8] = [
 ];
 
 /// Commands that only read, and those that only write. `app/` stands for any prefix.
-const READS: [&str; 8] = [
+const READS: [&str; 9] = [
     "get app/k",
     "get app/ --prefix",
     "ls app/ --tree",
     "history app/k",
     "watch app/k --initial --count 1",
+    "watch app/ --prefix --batch --count 1 -- true",
     "export app/",
     "del app/ --prefix --dry-run",
     "txn app/get.txn",
@@ -35,12 +36,15 @@ const WRITES: [&str; 6] = [
     "import app/pairs.tsv",
     "txn app/put.txn",
 ];
-const BOTH: [&str; 5] = [
+const BOTH: [&str; 8] = [
     "incr app/n",
     "cas app/k 1 1",
     "set app/k 1 --prev",
     "edit app/e",
     "lock app/job -- true",
+    "lock app/cron --at-least 1h -- true",
+    "register app/service here -- true",
+    "apply app/tree.env --prefix app/tree/ --prune",
 ];
 
 #[test]
@@ -63,6 +67,7 @@ fn commands_work_within_the_right_and_name_it_outside() {
             &format!("{prefix}/pairs.tsv"),
             &format!("{prefix}/i\t1\n"),
         );
+        write(&cluster, &format!("{prefix}/tree.env"), "A=1\n");
         cluster.kvctl_line(&format!("set {prefix}/k 1")).ok();
     }
     let app = Owner::with_right(&cluster, "app", "app/ --prefix");
@@ -87,10 +92,10 @@ fn commands_work_within_the_right_and_name_it_outside() {
     for line in [&READS[..], &WRITES, &BOTH].concat() {
         expect(&app, line, true);
         expect(&app, &line.replace("app/", "other/"), false);
-        // An edit that changes nothing writes nothing, so the reader edits a new key.
+        // An edit or a push that changes nothing writes nothing, so the reader takes new keys.
         expect(
             &reader,
-            &line.replace("app/e", "app/f"),
+            &line.replace("app/e", "app/f").replace("tree/", "new/"),
             READS.contains(&line),
         );
         expect(&writer, line, WRITES.contains(&line));

@@ -1,19 +1,134 @@
-//! Turns the members of a JSON object into pairs: one for a record, one each for a flat object.
+//! The members of a JSON object, and what they tell about the program that has printed it.
 
-use serde_json::{Value, json};
+use serde_json::Value;
+use serde_json::value::RawValue;
 
-use super::super::error::{InputError, shown};
+use super::super::error::{InputError, not_json, shown};
 use super::super::options::{ReadOptions, is_named};
 use super::super::pairs::Pair;
 use super::super::report::{Change, FileReport};
-use super::scanner::Text;
-use crate::escape::escape;
+use super::records::List;
 use crate::json::value_bytes;
 
-/// A name and its value in an object.
+/// The fields of `consul kv export`, and of Consul's HTTP API.
+const OF_CONSUL: [&str; 9] = [
+    "key",
+    "flags",
+    "value",
+    "namespace",
+    "partition",
+    "lockindex",
+    "createindex",
+    "modifyindex",
+    "session",
+];
+
+pub(super) struct Object {
+    pub(super) line: u64,
+    pub(super) members: Vec<Member>,
+}
+
+/// A name and its value, as that is written.
 pub(super) struct Member {
     pub(super) name: String,
-    pub(super) value: Text,
+    pub(super) line: u64,
+    pub(super) value: Box<RawValue>,
+}
+
+impl Object {
+    fn text_of(&self, name: &str) -> Option<&str> {
+        let member = self.members.iter().find(|member| member.name == name)?;
+        Some(member.value.get())
+    }
+
+    pub(super) fn has_part_of_record(&self, options: &ReadOptions) -> bool {
+        self.members
+            .iter()
+            .any(|member| member.is_of_record(options))
+    }
+
+    /// All that `kvctl` prints has `"v": 1`.
+    pub(super) fn is_of_kvctl(&self) -> bool {
+        self.text_of("v") == Some("1")
+    }
+
+    pub(super) fn is_of_consul(&self) -> bool {
+        let flags = self.text_of("flags").or(self.text_of("Flags"));
+        let is_known = |member: &Member| {
+            OF_CONSUL
+                .iter()
+                .any(|name| member.name.eq_ignore_ascii_case(name))
+        };
+        flags.is_some_and(|flags| flags.parse::<u64>().is_ok()) && self.members.iter().all(is_known)
+    }
+
+    /// Whether it has the revisions that both etcd and `kvctl` print with a key.
+    pub(super) fn has_revisions(&self) -> bool {
+        let spellings = [
+            ["create_revision", "mod_revision"],
+            ["createRevision", "modRevision"],
+        ];
+        let has = |name: &&str| self.text_of(name).is_some();
+        spellings.iter().any(|names| names.iter().all(has))
+    }
+
+    /// Without keys, etcd leaves out `kvs`.
+    pub(super) fn is_empty_dump(&self) -> bool {
+        let is_header = |text: &str| text.starts_with('{') && text.contains("\"raft_term\"");
+        self.members.len() == 1 && self.text_of("header").is_some_and(is_header)
+    }
+
+    /// Refuses the object that a failed `kvctl export -o json` prints in place of its keys.
+    pub(super) fn check_no_failure(&self) -> Result<(), InputError> {
+        let is_failure = self.is_of_kvctl()
+            && self.text_of("ok") == Some("false")
+            && self.text_of("exit_code").is_some();
+        let Some(message) = self.text_of("message").filter(|_| is_failure) else {
+            return Ok(());
+        };
+        let why = format!(
+            "is a failure of kvctl, not a key: {}",
+            shown(message.as_bytes())
+        );
+        let help = "run the command that wrote the input again";
+        Err(InputError::new(why).with_help(help).at(self.line))
+    }
+
+    /// Passes over the members beside a list of records.
+    pub(super) fn check_beside(
+        &self,
+        list: List,
+        options: &ReadOptions,
+        report: &mut FileReport,
+    ) -> Result<(), InputError> {
+        let name = list.name();
+        for member in &self.members {
+            if member.is_of_record(options) {
+                let why = format!("the object has \"{name}\", and also a key or value of its own");
+                return Err(InputError::new(why).at(member.line));
+            }
+            let is_of_etcd =
+                list == List::Kvs && ["header", "count", "more"].contains(&&*member.name);
+            if !is_of_etcd && !self.is_of_kvctl() {
+                let why = format!(
+                    "{} beside \"{name}\" may be a key",
+                    shown(member.name.as_bytes())
+                );
+                report.warn(
+                    &InputError::new(why).at(member.line),
+                    "only the list is read",
+                );
+            }
+            report.ignore(member.name.as_bytes());
+        }
+        if self.text_of("more") == Some("true") {
+            report.warn(
+                &InputError::new("a limit has cut the dump"),
+                "its other keys are missing",
+            );
+        }
+        Ok(())
+    }
 }
 
 impl Member {
@@ -22,108 +137,44 @@ impl Member {
         self.is_named(options.key_name()) || self.is_named(options.value_name())
     }
 
-    /// Whether this is the `"v": 1` of all that `kvctl` prints.
-    pub(super) fn is_version(&self) -> bool {
-        self.name == "v" && self.value.bytes == b"1"
-    }
-
-    fn is_named(&self, name: &str) -> bool {
+    pub(super) fn is_named(&self, name: &str) -> bool {
         is_named(self.name.as_bytes(), name)
     }
-}
 
-/// Refuses the object that a failed `kvctl export -o json` prints in place of its keys.
-pub(super) fn check_no_failure(members: &[Member], line: u64) -> Result<(), InputError> {
-    let value = |name: &str| Some(&members.iter().find(|it| it.name == name)?.value);
-    let is_failure = members.iter().any(Member::is_version)
-        && value("ok").is_some_and(|ok| ok.bytes == b"false")
-        && value("exit_code").is_some();
-    let Some(message) = value("message").filter(|_| is_failure) else {
-        return Ok(());
-    };
-    let message = shown(message.parse()?.as_str().unwrap_or_default().as_bytes());
-    let why = format!("is a failure of kvctl, not a key: {message}");
-    let help = "run the command that wrote the input again";
-    Err(InputError::new(why).with_help(help).at(line))
-}
-
-/// The pair of an object such as `{"key": "color", "value": "red"}`, which begins in `line`.
-pub(super) fn record(
-    members: &[Member],
-    line: u64,
-    options: &ReadOptions,
-    report: &mut FileReport,
-) -> Result<Pair, InputError> {
-    for other in members.iter().filter(|it| !it.is_of_record(options)) {
-        other.value.parse()?;
-        report.ignore(other.name.as_bytes());
+    /// The bytes of a string or of `{"b64": "..."}`. `refuse` gets the reason for any other value.
+    pub(super) fn bytes(
+        &self,
+        refuse: impl FnOnce(String) -> InputError,
+    ) -> Result<Vec<u8>, InputError> {
+        let bytes = match serde_json::from_str(self.value.get()) {
+            Ok(Value::String(text)) => Ok(text.into_bytes()),
+            Ok(other) => value_bytes(&other).map_err(refuse),
+            Err(error) => Err(not_json(&error)),
+        };
+        bytes.map_err(|error| error.at(self.line))
     }
-    let field = |name: &str, told: &str| {
-        let text = field(members, name).map_err(|error| error.at(line))?;
-        let bytes = value_bytes(&text.parse()?);
-        bytes.map_err(|why| InputError::new(format!("{told}: {why}")).at(text.line))
-    };
-    let key = field(options.key_name(), &format!("\"{}\"", options.key_name()))?;
-    let mut value = field(
-        options.value_name(),
-        &format!("the value of {}", escape(&key)),
-    )?;
-    if options.given.base64 {
-        value = value_bytes(&json!({ "b64": String::from_utf8_lossy(&value) })).map_err(|_| {
-            InputError::new(format!("the value of {} is not base64", escape(&key))).at(line)
-        })?;
-    } else if is_of_consul(members) {
-        report.note(Change::Base64Kept, line);
-    }
-    Ok(Pair { line, key, value })
-}
 
-/// Whether a record has the fields of `consul kv export`, and no others.
-fn is_of_consul(members: &[Member]) -> bool {
-    const FIELDS: [&str; 5] = ["key", "flags", "value", "namespace", "partition"];
-    let is_flags =
-        |it: &Member| it.name == "flags" && it.value.bytes.iter().all(u8::is_ascii_digit);
-    members.iter().any(is_flags) && members.iter().all(|it| FIELDS.contains(&it.name.as_str()))
-}
-
-fn field<'a>(members: &'a [Member], name: &str) -> Result<&'a Text, InputError> {
-    let mut found = members.iter().filter(|member| member.is_named(name));
-    match (found.next(), found.next()) {
-        (Some(member), None) => Ok(&member.value),
-        (Some(_), Some(_)) => Err(InputError::new(format!("has \"{name}\" twice"))),
-        (None, _) => Err(InputError::new(format!("has no \"{name}\"")).with_help(
-            "--key-column and --value-column name the fields; --format json-object reads each name of an object as a key",
-        )),
-    }
-}
-
-/// The pair of one member of an object such as `{"color": "red", "size": 10}`.
-pub(super) fn flat(member: Member, report: &mut FileReport) -> Result<Pair, InputError> {
-    let line = member.value.line;
-    let parsed = member.value.parse()?;
-    let value = match &parsed {
-        // Parsing would turn 3.50 into 3.5.
-        Value::Number(_) | Value::Bool(_) => {
+    /// The pair of one member of an object such as `{"color": "red", "size": 10}`.
+    pub(super) fn into_pair(self, report: &mut FileReport) -> Result<Pair, InputError> {
+        let (line, text) = (self.line, self.value.get());
+        let value = if text.starts_with(['"', '{', '[', 'n']) {
+            self.bytes(|_| self.not_flat())?
+        } else {
+            // Parsing would turn 3.50 into 3.5.
             report.note(Change::Literals, line);
-            member.value.bytes
-        }
-        Value::String(_) | Value::Object(_) | Value::Array(_) | Value::Null => {
-            value_bytes(&parsed).map_err(|_| not_flat(&member, &parsed))?
-        }
-    };
-    let key = member.name.into_bytes();
-    Ok(Pair { line, key, value })
-}
+            text.into()
+        };
+        let key = self.name.into_bytes();
+        Ok(Pair { line, key, value })
+    }
 
-fn not_flat(member: &Member, value: &Value) -> InputError {
-    let (kind, help) = if value.is_null() {
-        ("null", "write \"\" for an empty value, or remove the key")
-    } else {
-        (
-            "nested",
-            "write it as a string; jq 'map_values(tostring)' does so for all values",
-        )
-    };
-    let why = format!("the value of {} is {kind}", shown(member.name.as_bytes()));
-    InputError::new(why).with_help(help).at(member.value.line)
+    fn not_flat(&self) -> InputError {
+        let (kind, help) = if self.value.get() == "null" {
+            ("null", "write \"\" for an empty value, or remove the key")
+        } else {
+            ("nested", "kvctl apply makes keys of nested names")
+        };
+        let why = format!("the value of {} is {kind}", shown(self.name.as_bytes()));
+        InputError::new(why).with_help(help)
+    }
 }

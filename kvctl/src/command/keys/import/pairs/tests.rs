@@ -26,11 +26,25 @@ fn begin(name: &str, input: Input) -> Result<Pairs, InputError> {
 }
 
 fn read_from(name: &str, input: Input) -> Result<Keys, InputError> {
-    let mut pairs = begin(name, input)?;
-    let pairs = std::iter::from_fn(|| pairs.next().transpose());
-    pairs
-        .map(|pair| pair.map(|pair| (pair.key, pair.value)))
-        .collect()
+    let mut keys = Keys::new();
+    begin(name, input)?.for_each(|pair, _| {
+        keys.insert(pair.key, pair.value);
+        Ok(())
+    })?;
+    Ok(keys)
+}
+
+/// Reads no further than the pair with this number.
+fn nth(input: Input, number: usize) -> Pair {
+    let mut pairs = Vec::new();
+    let ended = begin("-", input).unwrap().for_each(|pair, _| {
+        pairs.push(pair);
+        (pairs.len() <= number)
+            .then_some(())
+            .ok_or(InputError::new("enough"))
+    });
+    assert_eq!(ended.unwrap_err().why, "enough");
+    pairs.pop().unwrap()
 }
 
 fn read(name: &str, bytes: &[u8]) -> Result<Keys, InputError> {
@@ -85,7 +99,7 @@ proptest! {
         let items: Vec<_> = keys.iter().map(item).collect();
         let lines: String = items.iter().map(|item| format!("{item}\n")).collect();
         for file in [lines, format!("{:#}", json!(items)), json!({ "items": items, "v": 1 }).to_string()] {
-            for name in ["-", "all.json"] {
+            for name in ["-", if file.is_empty() { "all.jsonl" } else { "all.json" }] {
                 prop_assert_eq!(read(name, file.as_bytes()), Ok(keys.clone()));
             }
         }
@@ -145,17 +159,15 @@ fn pairs_arrive_before_the_end_of_json() {
         ("{\"items\":[", record),
         ("{", r#""a":"1","#),
     ] {
-        let mut pairs = begin("-", endless(start, repeated)).unwrap();
-        for _ in 0..2000 {
-            assert_eq!(pairs.next().unwrap().unwrap().key, b"a");
-        }
+        assert_eq!(nth(endless(start, repeated), 2000).key, b"a");
     }
 }
 
 #[test]
 fn the_first_line_of_a_slow_pipe_does_not_wait_for_the_next() {
-    let (reader, mut writer) = io::pipe().unwrap();
-    io::Write::write_all(&mut writer, b"color\tred\n").unwrap();
-    let pair = begin("-", Box::new(reader)).unwrap().next().unwrap();
-    assert_eq!(pair.unwrap().value, b"red");
+    for line in ["color\tred\n", "{\"key\":\"color\",\"value\":\"red\"}\n"] {
+        let (reader, mut writer) = io::pipe().unwrap();
+        io::Write::write_all(&mut writer, line.as_bytes()).unwrap();
+        assert_eq!(nth(Box::new(reader), 0).value, b"red");
+    }
 }

@@ -1,0 +1,81 @@
+//! `kvctl apply`: makes the keys below a prefix equal to files.
+
+mod difference;
+mod push;
+
+use kvd_api::wording::counted;
+use kvd_client::client::Client;
+
+use self::difference::{Difference, Report};
+use super::import::tree::Tree;
+use crate::cli::{ApplyArgs, Global};
+use crate::command::confirm::{confirm, name_cluster};
+use crate::command::{Answer, argument, shown};
+use crate::connect::Session;
+use crate::exit::ExitCode;
+use crate::fault::{Fault, NOTHING_WRITTEN};
+
+pub(crate) async fn run(
+    args: ApplyArgs,
+    global: &Global,
+    session: &Session,
+) -> Result<Answer, Fault> {
+    let client = session.client();
+    let applied = apply(&args, global, &client, session).await;
+    client.close().await;
+    applied
+}
+
+async fn apply(
+    args: &ApplyArgs,
+    global: &Global,
+    client: &Client,
+    session: &Session,
+) -> Result<Answer, Fault> {
+    let prefix = argument(args.prefix.clone());
+    if prefix.is_empty() {
+        return Err(Fault::usage("the prefix is empty"));
+    }
+    if args.prune && !prefix.ends_with(b"/") {
+        let prefix = shown(&prefix);
+        return Err(Fault::usage(format!(
+            "--prune needs a prefix that ends in /; it would also delete {prefix}2/key"
+        ))
+        .with_help(format!("--prefix {prefix}/")));
+    }
+    let wanted = Tree::read(args, &prefix)?;
+    if args.prune && wanted.is_empty() {
+        let what = format!(
+            "{} has no keys, so --prune would delete all",
+            args.path.display()
+        );
+        return Err(Fault::usage(what)
+            .with_known(NOTHING_WRITTEN)
+            .with_help("kvctl del --prefix deletes a prefix"));
+    }
+    let mut difference = Difference::read(client, prefix, wanted, args.prune).await?;
+    let printer = &session.printer;
+    if args.dry_run || args.check {
+        let differs = args.check && !difference.changes.is_empty();
+        let mut answer = if args.check {
+            Answer::confirmed(Report::Planned(difference), printer)
+        } else {
+            Answer::done(Report::Planned(difference))
+        };
+        if differs {
+            answer.code = ExitCode::No;
+        }
+        return Ok(answer);
+    }
+    if difference.deleted() > 0 {
+        let what = format!(
+            "{} below {}",
+            counted(difference.deleted(), "key"),
+            shown(&difference.prefix)
+        );
+        let cluster = name_cluster(client, printer, &format!("deleting {what}")).await?;
+        confirm(&format!("Delete {what} in the cluster {cluster}?"), global)?;
+    }
+    push::push(client, &mut difference, args.in_parts).await?;
+    Ok(Answer::confirmed(Report::Pushed(difference), printer))
+}

@@ -1,0 +1,207 @@
+//! Compares the keys below a prefix with those of the files, and shows the result.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use kvd_api::command::{KeyRange, RangeQuery};
+use kvd_api::protocol::Consistency;
+use kvd_api::wording::counted;
+use kvd_client::client::Client;
+use serde_json::Value;
+
+use crate::command::shown;
+use crate::document::Document as _;
+use crate::document::failure::ErrorKind;
+use crate::document::files::{Applied, KeyDifference};
+use crate::exit::ExitCode;
+use crate::fault::{Fault, NOTHING_WRITTEN};
+use crate::output::{View, record};
+
+#[derive(Default)]
+pub(super) struct Difference {
+    pub(super) prefix: Bytes,
+    /// The revision that was compared. Each write of the push advances it.
+    pub(super) revision: u64,
+    /// The keys without a lease below the prefix, at that revision.
+    pub(super) unleased: u64,
+    /// In the order of their keys.
+    pub(super) changes: Vec<Change>,
+    unchanged: u64,
+    /// The keys without a lease that the files lack, and that stay.
+    extra: u64,
+}
+
+/// `None` stands for an absent key.
+pub(super) struct Change {
+    pub(super) key: Bytes,
+    pub(super) old: Option<Bytes>,
+    pub(super) new: Option<Bytes>,
+}
+
+/// What `apply` prints. Only a plan shows values.
+pub(super) enum Report {
+    Planned(Difference),
+    Pushed(Difference),
+}
+
+impl Difference {
+    /// Reads the cluster. A local read could hide a difference, so this one is always linearizable.
+    pub(super) async fn read(
+        client: &Client,
+        prefix: Bytes,
+        mut wanted: BTreeMap<Bytes, Bytes>,
+        prunes: bool,
+    ) -> Result<Difference, Fault> {
+        let query = RangeQuery::new(KeyRange::Prefix(prefix.clone()));
+        let mut pages = client
+            .pages(query, Consistency::Linearizable, None)
+            .with_leases();
+        let mut found = Difference {
+            prefix,
+            ..Difference::default()
+        };
+        while let Some(page) = pages.next().await? {
+            found.revision = page.result.revision;
+            let leases = pages.leases().ok_or_else(too_old)?;
+            for (item, lease) in page.result.items.into_iter().zip(leases) {
+                let (key, old) = (item.key, Some(item.value));
+                let new = wanted.remove(&key);
+                found.unleased += u64::from(*lease == 0);
+                match new {
+                    Some(_) if *lease != 0 => return Err(has_lease(&key, *lease)),
+                    None if *lease != 0 => {}
+                    None if !prunes => found.extra += 1,
+                    new if new == old => found.unchanged += 1,
+                    new => found.changes.push(Change { key, old, new }),
+                }
+            }
+        }
+        found
+            .changes
+            .extend(wanted.into_iter().map(|(key, value)| Change {
+                key,
+                old: None,
+                new: Some(value),
+            }));
+        found.changes.sort_by(|one, other| one.key.cmp(&other.key));
+        Ok(found)
+    }
+
+    pub(super) fn deleted(&self) -> u64 {
+        self.changes
+            .iter()
+            .filter(|change| change.new.is_none())
+            .count() as u64
+    }
+
+    fn facts(&self, dry_run: bool) -> Applied {
+        let created = self
+            .changes
+            .iter()
+            .filter(|change| change.old.is_none())
+            .count() as u64;
+        Applied {
+            dry_run,
+            revision: self.revision,
+            created,
+            changed: self.changes.len() as u64 - created - self.deleted(),
+            deleted: self.deleted(),
+            unchanged: self.unchanged,
+            extra: self.extra,
+            differences: None,
+        }
+    }
+
+    fn summary(&self, dry_run: bool) -> String {
+        let Applied {
+            revision,
+            created,
+            changed,
+            deleted,
+            unchanged,
+            extra,
+            ..
+        } = self.facts(dry_run);
+        let prefix = shown(&self.prefix);
+        let mut text = if self.changes.is_empty() {
+            format!("{prefix} is up to date: {}", counted(unchanged, "key"))
+        } else if dry_run {
+            format!(
+                "{prefix}: {created} to create, {changed} to change, {deleted} to delete, {unchanged} unchanged"
+            )
+        } else {
+            format!(
+                "{prefix} at revision {revision}: {created} created, {changed} changed, {deleted} deleted, {unchanged} unchanged"
+            )
+        };
+        if extra > 0 {
+            text += &format!(
+                "; --prune would delete {} that the files lack",
+                counted(extra, "key")
+            );
+        }
+        text + "\n"
+    }
+}
+
+impl View for Report {
+    fn human(&self) -> Vec<u8> {
+        self.plain()
+    }
+
+    fn plain(&self) -> Vec<u8> {
+        let difference = match self {
+            Report::Planned(difference) => difference,
+            Report::Pushed(difference) => return difference.summary(false).into_bytes(),
+        };
+        let mut text = Vec::new();
+        for Change { key, old, new } in &difference.changes {
+            for (sign, value) in [(b"-", old), (b"+", new)] {
+                text.extend(
+                    value
+                        .iter()
+                        .flat_map(|value| record([&sign[..], key, value])),
+                );
+            }
+        }
+        text.extend(difference.summary(true).into_bytes());
+        text
+    }
+
+    fn json(&self) -> Value {
+        let difference = match self {
+            Report::Planned(difference) => difference,
+            Report::Pushed(difference) => return difference.facts(false).to_json(),
+        };
+        let differences = difference.changes.iter().map(|change| KeyDifference {
+            key: change.key[..].into(),
+            old: change.old.as_deref().map(Into::into),
+            new: change.new.as_deref().map(Into::into),
+        });
+        Applied {
+            differences: Some(differences.collect()),
+            ..difference.facts(true)
+        }
+        .to_json()
+    }
+}
+
+fn too_old() -> Fault {
+    Fault::new(
+        ExitCode::Refused,
+        "apply needs release 0.2.0 on all members",
+    )
+    .with_kind(ErrorKind::Unsupported)
+    .with_known(NOTHING_WRITTEN)
+    .with_help("kvctl status shows their versions")
+}
+
+fn has_lease(key: &[u8], lease: u64) -> Fault {
+    let what = format!(
+        "the files have the key {}, which belongs to the lease {lease}",
+        shown(key)
+    );
+    Fault::new(ExitCode::Refused, what)
+        .with_known(NOTHING_WRITTEN)
+        .with_help("remove the key from the files, or stop the program that keeps it")
+}
