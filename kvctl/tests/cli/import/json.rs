@@ -62,11 +62,11 @@ fn an_error_names_its_line() {
     for (content, why) in [
         (
             "[\n{\"key\": \"a\", \"value\": \"1\"},\n]",
-            "line 3: is not JSON: trailing comma",
+            "line 3: is not JSON: a comma follows",
         ),
         (
             "[\n{\"key\": \"a\", \"value\": \"1\"}",
-            "line 2: is not JSON: the file ends too early",
+            "found the end of the file",
         ),
         ("[\n{\"key\": \"a\"}]", "line 2: has no \"value\""),
         (
@@ -78,7 +78,10 @@ fn an_error_names_its_line() {
             "\"key\": expected a string",
         ),
         ("[[\"a\", \"1\"]]", "expected an object"),
-        ("// note\n{}", "no comments"),
+        (
+            "// note\n{}",
+            "line 1: expected an object in JSON, but found the comment",
+        ),
         (
             "{\"a\": \"1\",\n\"b\": null}",
             "line 2: the value of `b` is null",
@@ -166,6 +169,23 @@ fn dumps_of_consul_and_etcd_are_decoded() {
         &[("a", "cmVk"), ("b", "")],
         "",
     );
+}
+
+#[test]
+fn dump_is_never_decoded_in_part() {
+    let export = |fields| {
+        format!(r#"[{{"key":"a","flags":0,"value":"cmVk"}},{{"key":"b",{fields},"value":"cmVk"}}]"#)
+    };
+    let pairs = [("a", "red"), ("b", "red")];
+    assert_read(
+        "a.json",
+        export(r#""flags":18446744073709552000"#),
+        &[],
+        &pairs,
+        "Consul",
+    );
+    assert_refused("a.json", export(r#""note":0"#), &[], &["only some records"]);
+    assert_read("a.json", export(r#""note":0"#), &["--base64"], &pairs, "");
 }
 
 #[test]

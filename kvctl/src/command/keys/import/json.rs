@@ -6,22 +6,14 @@
 //! - one flat object, whose names are the keys.
 
 mod members;
-mod meter;
 mod records;
-
-use std::fmt;
-use std::io::{BufReader, Read};
-
-use serde::de::{self, DeserializeSeed, MapAccess, SeqAccess, Unexpected, Visitor};
-use serde_json::Deserializer;
-use serde_json::de::IoRead;
-use serde_json::value::{RawValue, to_raw_value};
+mod window;
 
 use self::members::{Member, Object};
-use self::meter::Meter;
 use self::records::{List, Records};
+use self::window::Window;
 use super::encoding::Input;
-use super::error::{InputError, not_json, shown};
+use super::error::{InputError, shown};
 use super::lines::RECORD_BYTES_MAX;
 use super::options::ReadOptions;
 use super::pairs::Sink;
@@ -34,32 +26,11 @@ struct Reader<'a, 'b> {
     /// The format by the options or the name of the file.
     format: ImportFormat,
     options: &'a ReadOptions,
-    meter: &'a Meter,
+    window: Window,
     sink: &'a mut Sink<'b>,
     records: Records<'a>,
     /// No outermost value is complete yet.
     is_first: bool,
-    /// Our own error, which serde's cannot carry.
-    failure: Option<InputError>,
-}
-
-/// Reads one value.
-struct Visit<'r, 'a, 'b>(&'r mut Reader<'a, 'b>, Place);
-
-#[derive(Clone, Copy, PartialEq)]
-enum Place {
-    Outside,
-    /// In an array of records.
-    Element,
-    /// Behind a name that may have such an array.
-    Behind(List),
-}
-
-enum Found {
-    Object(Object),
-    Scalar(Box<RawValue>),
-    /// Its pairs have gone to the sink.
-    Pairs,
 }
 
 /// Passes the pairs of an input to the sink. The input follows `skipped` lines.
@@ -70,69 +41,53 @@ pub(super) fn read(
     options: &ReadOptions,
     sink: &mut Sink<'_>,
 ) -> Result<(), InputError> {
-    let meter = Meter::after(skipped);
-    let mut json = Deserializer::from_reader(BufReader::new(meter.measure(input)));
     let mut reader = Reader {
         format,
         options,
-        meter: &meter,
+        window: Window::new(input, skipped + 1),
         sink,
         records: Records::new(options),
         is_first: true,
-        failure: None,
     };
-    if format != ImportFormat::Jsonl && reader.is_at_end(&mut json)? {
+    if format != ImportFormat::Jsonl && reader.is_at_end()? {
         return Err(InputError::new("is empty, and so is not JSON"));
     }
-    while !reader.is_at_end(&mut json)? {
-        reader.outermost(&mut json)?;
+    while !reader.is_at_end()? {
+        if reader.sink.report.format == ImportFormat::JsonObject && !reader.is_first {
+            return Err(reader
+                .window
+                .expected("nothing after an object of keys and values"));
+        }
+        reader.outermost()?;
         reader.is_first = false;
     }
     Ok(())
 }
 
 impl Reader<'_, '_> {
-    fn is_at_end(
-        &mut self,
-        json: &mut Deserializer<IoRead<impl Read>>,
-    ) -> Result<bool, InputError> {
-        match json.end() {
-            Err(error) if error.is_io() => Err(self.explain(&error)),
-            ended => Ok(ended.is_ok()),
+    fn is_at_end(&mut self) -> Result<bool, InputError> {
+        Ok(self.window.peek()?.is_none())
+    }
+
+    fn outermost(&mut self) -> Result<(), InputError> {
+        let takes_records = self.format != ImportFormat::JsonObject;
+        if takes_records && self.window.take(b'[')? {
+            return self.array(None);
         }
-    }
-
-    fn explain(&mut self, error: &serde_json::Error) -> InputError {
-        let explained = self.failure.take().unwrap_or_else(|| not_json(error));
-        explained.at(self.meter.line())
-    }
-
-    /// Carries the outcome of our own code through a visitor.
-    fn pass<T, E: de::Error>(&mut self, outcome: Result<T, InputError>) -> Result<T, E> {
-        outcome.map_err(|error| E::custom(self.failure.insert(error)))
-    }
-
-    fn outermost(&mut self, json: &mut Deserializer<IoRead<impl Read>>) -> Result<(), InputError> {
-        let found = Visit(self, Place::Outside).deserialize(&mut *json);
-        if let Found::Object(object) = found.map_err(|error| self.explain(&error))? {
-            if self.format != ImportFormat::JsonObject {
-                object.check_no_failure()?;
-                if object.is_empty_dump() {
-                    return Ok(());
-                }
-            }
-            if self.is_flat(&object, json)? {
-                self.flat(object.members)?;
-            } else {
-                self.sink.report.format = ImportFormat::Jsonl;
-                self.record(&object, None)?;
+        let Some(object) = self.object(true)? else {
+            return Ok(());
+        };
+        if takes_records {
+            object.check_no_failure()?;
+            if object.is_empty_dump() {
+                return Ok(());
             }
         }
-        if self.sink.report.format == ImportFormat::JsonObject && !self.is_at_end(json)? {
-            let why = "expected nothing after an object of keys and values";
-            return Err(InputError::new(why).at(self.meter.line()));
+        if !takes_records || self.may_be_flat() && self.is_flat(&object)? {
+            return self.flat(object.members);
         }
-        Ok(())
+        self.sink.report.format = ImportFormat::Jsonl;
+        self.record(&object, None)
     }
 
     fn may_be_flat(&self) -> bool {
@@ -140,24 +95,17 @@ impl Reader<'_, '_> {
     }
 
     /// Whether an outermost object is flat, and not a record.
-    fn is_flat(
-        &mut self,
-        object: &Object,
-        json: &mut Deserializer<IoRead<impl Read>>,
-    ) -> Result<bool, InputError> {
-        if self.format == ImportFormat::JsonObject || !self.may_be_flat() {
-            return Ok(self.format == ImportFormat::JsonObject);
-        }
+    fn is_flat(&mut self, object: &Object) -> Result<bool, InputError> {
         let members = object.members.iter();
         let (of_record, others): (Vec<_>, Vec<_>) =
             members.partition(|member| member.is_of_record(self.options));
         if of_record.is_empty() {
-            return self.is_at_end(json);
+            return self.is_at_end();
         }
         // Programs print a record with further numbers.
         let is_known = object.is_of_kvctl() || object.is_of_consul() || object.has_revisions();
         match others.first() {
-            Some(other) if of_record.len() > 1 && !is_known && self.is_at_end(json)? => {
+            Some(other) if of_record.len() > 1 && !is_known && self.is_at_end()? => {
                 let name = shown(other.name.as_bytes());
                 let why = format!(
                     "the object may be one key with its value, or each name, also {name}, may be a key"
@@ -169,151 +117,80 @@ impl Reader<'_, '_> {
         }
     }
 
-    fn flat(&mut self, members: Vec<Member>) -> Result<(), InputError> {
+    fn flat(&mut self, members: impl IntoIterator<Item = Member>) -> Result<(), InputError> {
         if self.options.given.base64 {
             self.options.check(ImportFormat::JsonObject)?;
         }
         self.sink.report.format = ImportFormat::JsonObject;
         for member in members {
             let pair = member.into_pair(&mut self.sink.report)?;
-            self.sink.take(pair, self.meter.position())?;
+            self.sink.take(pair, self.window.position)?;
         }
         Ok(())
     }
 
     fn record(&mut self, object: &Object, list: Option<List>) -> Result<(), InputError> {
         let pair = self.records.pair(object, list, &mut self.sink.report)?;
-        self.sink.take(pair, self.meter.position())
+        self.sink.take(pair, self.window.position)
     }
 
-    fn array<'de, A: SeqAccess<'de>>(
-        &mut self,
-        mut array: A,
-        list: Option<List>,
-    ) -> Result<Found, A::Error> {
+    /// Reads the records of an array that has begun.
+    fn array(&mut self, list: Option<List>) -> Result<(), InputError> {
         self.sink.report.format = ImportFormat::Json;
-        while let Some(Found::Object(object)) =
-            array.next_element_seed(Visit(self, Place::Element))?
+        let mut is_first = true;
+        while self
+            .window
+            .has_element(b']', std::mem::take(&mut is_first))?
         {
-            let taken = self.record(&object, list);
-            self.pass(taken)?;
+            if let Some(object) = self.object(false)? {
+                self.record(&object, list)?;
+            }
         }
-        Ok(Found::Pairs)
+        Ok(())
     }
 
-    /// Keeps the members of an object, unless it turns out to be flat or to have a list.
-    fn object<'de, A: MapAccess<'de>>(
-        &mut self,
-        mut map: A,
-        place: Place,
-    ) -> Result<Found, A::Error> {
+    /// Returns `None` if the pairs of an outermost object have gone to the sink: it has a list, or is too
+    /// large for a record.
+    fn object(&mut self, is_outermost: bool) -> Result<Option<Object>, InputError> {
+        self.window.expect(b'{', "an object")?;
         let mut object = Object {
-            line: self.meter.line(),
+            line: self.window.line,
             members: Vec::new(),
         };
-        let is_outside = place == Place::Outside;
-        let may_have_list = is_outside && self.format != ImportFormat::JsonObject;
-        let (mut bytes, mut found_list, mut is_flat) = (0, None, false);
-        while let Some(name) = map.next_key::<String>()? {
-            let line = self.meter.begin_value();
+        let may_have_list = is_outermost && self.format != ImportFormat::JsonObject;
+        let (mut bytes, mut found_list, mut is_flat, mut is_first) = (0, None, false, true);
+        while self
+            .window
+            .has_element(b'}', std::mem::take(&mut is_first))?
+        {
+            let (name, line) = (self.window.name()?, self.window.line);
             let list = List::named(&name).filter(|_| may_have_list && !is_flat);
-            let value = match list.filter(|_| !object.has_part_of_record(self.options)) {
-                None => map.next_value()?,
-                Some(list) => match map.next_value_seed(Visit(self, Place::Behind(list)))? {
-                    Found::Scalar(value) => value,
-                    Found::Object(_) | Found::Pairs => {
-                        found_list = Some(list);
-                        continue;
-                    }
-                },
-            };
+            if list.is_some()
+                && !object.has_part_of_record(self.options)
+                && self.window.take(b'[')?
+            {
+                self.array(list)?;
+                found_list = list;
+                continue;
+            }
+            let value = self.window.value()?;
             bytes += name.len() + value.get().len();
             object.members.push(Member { name, line, value });
-            if is_flat || object.members.len() > MEMBERS_MAX || bytes > RECORD_BYTES_MAX {
+            if object.members.len() > MEMBERS_MAX || bytes > RECORD_BYTES_MAX || is_flat {
                 is_flat =
-                    is_outside && found_list.is_none() && (self.may_be_flat() || !may_have_list);
-                let taken = if is_flat {
-                    self.flat(std::mem::take(&mut object.members))
-                } else {
+                    is_outermost && found_list.is_none() && (self.may_be_flat() || !may_have_list);
+                if !is_flat {
                     let why = format!(
                         "an object has more than {MEMBERS_MAX} fields or {RECORD_BYTES_MAX} bytes"
                     );
-                    Err(InputError::new(why).at(object.line))
-                };
-                self.pass(taken)?;
+                    return Err(InputError::new(why).at(object.line));
+                }
+                self.flat(object.members.drain(..))?;
             }
         }
         if let Some(list) = found_list {
-            let checked = object.check_beside(list, self.options, &mut self.sink.report);
-            self.pass(checked)?;
-        } else if !is_flat {
-            return Ok(Found::Object(object));
+            object.check_beside(list, self.options, &mut self.sink.report)?;
         }
-        Ok(Found::Pairs)
-    }
-}
-
-impl Visit<'_, '_, '_> {
-    fn scalar<E: de::Error>(
-        self,
-        value: impl serde::Serialize,
-        kind: Unexpected<'_>,
-    ) -> Result<Found, E> {
-        match self.1 {
-            Place::Behind(_) => to_raw_value(&value).map(Found::Scalar).map_err(E::custom),
-            Place::Outside | Place::Element => Err(E::invalid_type(kind, &self)),
-        }
-    }
-}
-
-impl<'de> DeserializeSeed<'de> for Visit<'_, '_, '_> {
-    type Value = Found;
-
-    fn deserialize<D: de::Deserializer<'de>>(self, json: D) -> Result<Found, D::Error> {
-        json.deserialize_any(self)
-    }
-}
-
-impl<'de> Visitor<'de> for Visit<'_, '_, '_> {
-    type Value = Found;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self.1 {
-            Place::Outside | Place::Element => "an object",
-            Place::Behind(_) => "an array of keys; --format json-object reads each name as a key",
-        })
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, array: A) -> Result<Found, A::Error> {
-        match self.1 {
-            Place::Outside if self.0.format != ImportFormat::JsonObject => {
-                self.0.array(array, None)
-            }
-            Place::Behind(list) => self.0.array(array, Some(list)),
-            Place::Outside | Place::Element => Err(de::Error::invalid_type(Unexpected::Seq, &self)),
-        }
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Found, A::Error> {
-        match self.1 {
-            Place::Outside | Place::Element => self.0.object(map, self.1),
-            Place::Behind(_) => Err(de::Error::invalid_type(Unexpected::Map, &self)),
-        }
-    }
-
-    fn visit_str<E: de::Error>(self, text: &str) -> Result<Found, E> {
-        self.scalar(text, Unexpected::Other("string"))
-    }
-
-    fn visit_u64<E: de::Error>(self, number: u64) -> Result<Found, E> {
-        self.scalar(number, Unexpected::Unsigned(number))
-    }
-
-    fn visit_i64<E: de::Error>(self, number: i64) -> Result<Found, E> {
-        self.scalar(number, Unexpected::Signed(number))
-    }
-
-    fn visit_bool<E: de::Error>(self, truth: bool) -> Result<Found, E> {
-        self.scalar(truth, Unexpected::Bool(truth))
+        Ok((found_list.is_none() && !is_flat).then_some(object))
     }
 }

@@ -59,7 +59,7 @@ impl Object {
                 .iter()
                 .any(|name| member.name.eq_ignore_ascii_case(name))
         };
-        flags.is_some_and(|flags| flags.parse::<u64>().is_ok()) && self.members.iter().all(is_known)
+        flags.is_some_and(|flags| flags.parse::<f64>().is_ok()) && self.members.iter().all(is_known)
     }
 
     /// Whether it has the revisions that both etcd and `kvctl` print with a key.

@@ -26,6 +26,8 @@ pub(super) struct Records<'a> {
     options: &'a ReadOptions,
     /// Whether those with revisions and outside of a [`List`] are of etcd. The first one decides.
     are_of_etcd: Option<bool>,
+    /// Whether the first record is of any dump.
+    are_dumped: Option<bool>,
 }
 
 impl List {
@@ -48,6 +50,7 @@ impl<'a> Records<'a> {
         Records {
             options,
             are_of_etcd: None,
+            are_dumped: None,
         }
     }
 
@@ -73,6 +76,11 @@ impl<'a> Records<'a> {
         let key = field(object, key_name, false, || format!("\"{key_name}\""))?;
         let is_of_etcd = may_be_dump && self.is_of_etcd(object, list, &key)?;
         let is_dump = is_of_etcd || may_be_dump && object.is_of_consul();
+        if *self.are_dumped.get_or_insert(is_dump) != is_dump && !options.given.base64 {
+            let why = "only some records have the fields of a dump, whose values are base64";
+            let help = format!("--base64 decodes all values; {RAW_HELP}");
+            return Err(InputError::new(why).with_help(help).at(line));
+        }
         let of_value = |key: &[u8]| format!("the value of {}", escape(key));
         let value = field(object, value_name, is_dump, || of_value(&key))?;
         let mut pair = Pair { line, key, value };

@@ -171,3 +171,17 @@ fn the_first_line_of_a_slow_pipe_does_not_wait_for_the_next() {
         assert_eq!(nth(Box::new(reader), 0).value, b"red");
     }
 }
+
+#[test]
+fn json_may_be_cut_anywhere_between_two_reads() {
+    let json = "{\n\"a\": -1.50e+3, \"b\": true, \"\u{e4}\": \"\\u00e4\u{e4}\", \"items\": 10}";
+    let whole = read("a.json", json.as_bytes()).unwrap();
+    assert_eq!(whole[&b"a"[..]], b"-1.50e+3");
+    for cut in 0..json.len() {
+        let (first, rest) = json.as_bytes().split_at(cut);
+        assert_eq!(
+            read_from("a.json", Box::new(first.chain(rest))).unwrap(),
+            whole
+        );
+    }
+}
