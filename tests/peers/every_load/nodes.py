@@ -28,10 +28,11 @@ class Failure(Exception):
     """Why nothing can be measured."""
 
 
-def run(home: Path, program: Path | str, words: str, seconds: int = RUN_SECONDS) -> str:
+def run(home: Path, program: Path | str, words: str, seconds: int = RUN_SECONDS, text: str = "") -> str:
+    """`text` is the standard input."""
     command = [program, *shlex.split(words)]
     done = subprocess.run(
-        command, cwd=home, capture_output=True, text=True, timeout=seconds, stdin=subprocess.DEVNULL, check=False
+        command, cwd=home, capture_output=True, text=True, timeout=seconds, input=text, check=False
     )
     if done.returncode != 0:
         raise Failure(f"{program} {words}\n{done.stderr[-1000:]}")
@@ -67,7 +68,7 @@ def etcd_arguments() -> Iterator[str]:
         client, peer = f"https://{CLIENT[node]}", f"https://{PEER[node]}"
         yield (
             f"--name=n{node} --data-dir=n{node} --initial-cluster={members} --log-level=error {tls}"
-            f" --quota-backend-bytes={8 << 30}"
+            f" --quota-backend-bytes={8 << 30} --max-txn-ops=10000"
             f" --listen-client-urls={client} --advertise-client-urls={client}"
             f" --listen-peer-urls={peer} --initial-advertise-peer-urls={peer}"
         )
@@ -90,12 +91,12 @@ class Nodes:
             process.wait()
 
     def client(
-        self, program: str, words: str, at: Iterable[int] = (), seconds: int = RUN_SECONDS
+        self, program: str, words: str, at: Iterable[int] = (), seconds: int = RUN_SECONDS, text: str = ""
     ) -> str:
         """Runs a program of etcd at these nodes, or else at all that run."""
         urls = ",".join(f"https://{CLIENT[node]}" for node in at or self.processes)
         flags = f"--endpoints {urls} --cacert ca.pem --cert client.pem --key client.key"
-        return run(self.home, self.tools / program, f"{flags} {words}", seconds)
+        return run(self.home, self.tools / program, f"{flags} {words}", seconds, text)
 
     def benchmark(self, words: str, seconds: int = RUN_SECONDS) -> Figures:
         text = self.client("benchmark", f"--precise {words}", seconds=seconds)
