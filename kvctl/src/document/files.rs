@@ -51,7 +51,7 @@ pub(crate) struct Applied {
     pub(crate) deleted: u64,
     /// The same without `--prune`. These keys stay.
     pub(crate) extra: u64,
-    /// Only in a dry run: the keys that would be written or deleted, in ascending order.
+    /// Only in a dry run without `--quiet`: the keys that would be written or deleted, in ascending order.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) differences: Option<Vec<KeyDifference>>,
 }

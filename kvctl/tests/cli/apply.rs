@@ -76,7 +76,12 @@ fn file_with_two_readings_or_beyond_a_limit_is_refused() {
         ("a.json", "{\"\": 1}", "a name is empty"),
         ("a.json", "[]", "kvctl import"),
         ("a.json", r#"{"v": 1, "items": []}"#, "kvctl import"),
-        ("a.json", r#"{"header": {}, "kvs": []}"#, "kvctl import"),
+        ("a.json", r#"{"header": {"raft_term": 2}}"#, "kvctl import"),
+        (
+            "a.json",
+            r#"{"key": "a", "v": 1, "value": "b"}"#,
+            "kvctl import",
+        ),
         ("a.conf", "a: 1", "--format"),
     ] {
         fs::write(dir.path().join(name), text).unwrap();
@@ -94,6 +99,7 @@ fn directory_with_a_bad_link_or_two_sources_is_refused() {
     assert_refused(dir.path(), "tree --prefix p/ --prune", "has no keys");
     fs::write(tree.join("db/port"), "1").unwrap();
     assert_refused(dir.path(), "tree --prefix p --prune", "ends in /");
+    assert_refused(dir.path(), "tree --prefix / --prune", "empty variable");
     assert_refused(dir.path(), "tree --prefix=", "the prefix is empty");
     for (target, why) in [
         ("..", "leaves the directory"),

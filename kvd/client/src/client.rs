@@ -241,12 +241,12 @@ impl Client {
         Client::start(dial, options, seeds, None)
     }
 
-    /// `watches_for`: see [`EngineOptions::watches_for`].
+    /// `watches_for`: the client whose watches this one carries.
     fn start(
         dial: Arc<dyn Dial>,
         mut options: ClientOptions,
         seeds: Seeds,
-        watches_for: Option<mpsc::WeakUnboundedSender<EngineRequest>>,
+        watches_for: Option<&Client>,
     ) -> Client {
         options.timeout = options.timeout.min(TIMEOUT_MAX);
         let (engine, inbox) = mpsc::unbounded_channel();
@@ -257,7 +257,8 @@ impl Client {
             session_name: rand::random(),
             cluster: cluster_of(&options),
             seeds: seeds.clone(),
-            watches_for,
+            watches_for: watches_for.map(|owner| owner.engine.downgrade()),
+            reconnections: watches_for.map(|owner| owner.watchers.reconnections.clone()),
         };
         let addresses = if options.is_embedded() {
             options.endpoints.clone()

@@ -82,6 +82,15 @@ fn push_reloads_nginx_and_a_bad_one_is_taken_back() {
         )
         .ok();
         wait_for_redirection("/offers/wrong");
+        site.run(
+            "admin",
+            &format!("kvctl set shop/web/moved/long /{}", "x".repeat(5_000)),
+        )
+        .ok();
+        eventually("the refusal of nginx", || {
+            site.run("n1", "grep -q xxx /etc/nginx/shop.new").code == 0
+        });
+        site.run("n1", "systemctl restart nginx").ok();
         follow(site, "Take a push back");
         wait_for_redirection("/offers/winter");
     });

@@ -12,8 +12,8 @@ use crate::cli::{ApplyArgs, Global};
 use crate::command::confirm::{confirm, name_cluster};
 use crate::command::{Answer, argument, shown};
 use crate::connect::Session;
-use crate::exit::ExitCode;
 use crate::fault::{Fault, NOTHING_WRITTEN};
+use crate::output::write_stderr;
 
 pub(crate) async fn run(
     args: ApplyArgs,
@@ -43,30 +43,40 @@ async fn apply(
         ))
         .with_help(format!("--prefix {prefix}/")));
     }
+    if args.prune && prefix == "/" {
+        return Err(Fault::usage(
+            "--prune refuses the prefix /, which may be an empty variable before a /",
+        ));
+    }
     let wanted = Tree::read(args, &prefix)?;
-    if args.prune && wanted.is_empty() {
+    if wanted.is_empty() {
         let what = format!(
-            "{} has no keys, so --prune would delete all",
+            "{} has no keys; hidden files do not count",
             args.path.display()
         );
-        return Err(Fault::usage(what)
-            .with_known(NOTHING_WRITTEN)
-            .with_help("kvctl del --prefix deletes a prefix"));
+        if args.prune {
+            return Err(Fault::usage(what)
+                .with_known(NOTHING_WRITTEN)
+                .with_help("kvctl del --prefix deletes all keys below a prefix"));
+        }
+        write_stderr(&format!("warning: {what}\n"));
     }
     let mut difference = Difference::read(client, prefix, wanted, args.prune).await?;
     let printer = &session.printer;
     if args.dry_run || args.check {
         let differs = args.check && !difference.changes.is_empty();
-        let mut answer = if args.check {
-            Answer::confirmed(Report::Planned(difference), printer)
-        } else {
-            Answer::done(Report::Planned(difference))
+        let plan = Report {
+            difference,
+            is_plan: true,
+            shows_values: !printer.quiet,
         };
-        if differs {
-            answer.code = ExitCode::No;
-        }
-        return Ok(answer);
+        return Ok(if differs {
+            Answer::no(plan)
+        } else {
+            Answer::done(plan)
+        });
     }
+    push::check_count(&difference, args.in_parts)?;
     if difference.deleted() > 0 {
         let what = format!(
             "{} below {}",
@@ -77,5 +87,10 @@ async fn apply(
         confirm(&format!("Delete {what} in the cluster {cluster}?"), global)?;
     }
     push::push(client, &mut difference, args.in_parts).await?;
-    Ok(Answer::confirmed(Report::Pushed(difference), printer))
+    let report = Report {
+        difference,
+        is_plan: false,
+        shows_values: false,
+    };
+    Ok(Answer::confirmed(report, printer))
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvd_api::lease::LEASE_TTL_MS_MIN;
+use kvd_api::lease::{LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN};
 use kvd_client::client::{Client, ClientError, Lock};
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -36,8 +36,11 @@ pub(crate) async fn lock(
     has_timeout: bool,
     session: &Session,
 ) -> Result<Answer, Fault> {
-    if args.at_least.is_some_and(|time| time < TTL_MIN) {
-        return Err(Fault::usage("--at-least is less than a second"));
+    let ttls = TTL_MIN..=Duration::from_millis(LEASE_TTL_MS_MAX);
+    if args.at_least.is_some_and(|time| !ttls.contains(&time)) {
+        return Err(Fault::usage(
+            "--at-least must be between a second and ten years",
+        ));
     }
     args.no_wait |= args.at_least.is_some();
     let grace = grace(&args)?;
@@ -60,14 +63,15 @@ fn grace(args: &LockArgs) -> Result<Duration, Fault> {
     match args.grace {
         Some(grace) if grace > most => {
             let most = format_duration(most);
-            let bound = if ttl == args.ttl.max(TTL_MIN) {
-                "two fifths of --ttl"
+            let (share, option) = if ttl == args.ttl.max(TTL_MIN) {
+                ("two fifths", "--ttl")
             } else {
-                "a fifth of --at-least"
+                ("a fifth", "--at-least")
             };
+            let help = format!("raise {option}: the command must exit before the lock expires");
             Err(
-                Fault::usage(format!("--grace is more than {most}, {bound}"))
-                    .with_help("raise --ttl: the command must exit before the lock expires"),
+                Fault::usage(format!("--grace is more than {most}, {share} of {option}"))
+                    .with_help(help),
             )
         }
         grace => Ok(grace.unwrap_or(ttl / 3)),
@@ -121,8 +125,10 @@ async fn lock_and_run(
     };
     let ran = run_locked(&lock, args, grace, &mut signals, session).await;
     if args.at_least.is_some() && !lock.is_lost() {
-        // A signal drops the lock, which releases it.
-        if let Ok(false) = signals.interrupt(lock.leave_after_ttl()).await {
+        if !lock
+            .leave_after_ttl(async { _ = signals.next().await })
+            .await
+        {
             note_unconfirmed("--at-least", session);
         }
     } else {

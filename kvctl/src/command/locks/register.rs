@@ -16,6 +16,7 @@ use super::supervised::{self, ended};
 use crate::cli::RegisterArgs;
 use crate::command::{Answer, argument, shown};
 use crate::connect::Session;
+use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::job::Job;
 use crate::output::Printer;
@@ -33,8 +34,8 @@ struct Registration {
     ttl: Duration,
     lease: Option<Lease>,
     printer: Printer,
-    /// The last note, while the key is not registered.
-    trouble: Option<String>,
+    /// The kind of the last trouble, while the key is not registered.
+    trouble: Option<ExitCode>,
 }
 
 pub(crate) async fn run(args: RegisterArgs, session: &Session) -> Result<Answer, Fault> {
@@ -109,22 +110,25 @@ fn is_lasting(error: &Error) -> bool {
 }
 
 impl Registration {
-    /// Claims the key after each change of it. The end of its lease is one.
+    /// Claims the key after each change of it, such as the end of its lease, and after each reconnection.
     async fn keep(&mut self, mut claimed_at: Option<u64>) -> Infallible {
+        let mut reconnections = self.kv.client().reconnections();
         loop {
             if let Some(revision) = claimed_at {
                 let watch = self.kv.client().watch(KeyRange::Key(self.key.clone()));
-                // After an error the claim finds out what has happened, and reports an outage.
-                if watch.from_revision(revision + 1).next().await.is_err() {
-                    sleep(PAUSE).await;
+                let mut watch = watch.from_revision(revision + 1);
+                tokio::select! {
+                    // After an error the claim finds out what has happened, and reports an outage.
+                    change = watch.next() => if change.is_err() {
+                        sleep(PAUSE).await;
+                    },
+                    Ok(()) = reconnections.changed() => {}
                 }
             }
             claimed_at = match self.claim().await {
                 Ok(revision) => Some(revision),
                 Err(error) => {
-                    self.note(Some(
-                        Fault::from(error).as_note("the command goes on, and kvctl tries again"),
-                    ));
+                    self.note_trouble(&error.into(), "the command goes on, and kvctl tries again");
                     sleep(PAUSE).await;
                     None
                 }
@@ -135,15 +139,10 @@ impl Registration {
     /// Puts the key, unless it is registered or belongs to somebody else. Returns a revision up to which
     /// nothing else is to do.
     async fn claim(&mut self) -> Result<u64, Error> {
-        if self.lease.is_none() {
-            // The refusal of a lease would not name the right that is missing.
-            let key = KeyRange::Key(self.key.clone());
-            self.kv.client().check_rights(key, Level::ReadWrite).await?;
-        }
         loop {
             let lease = match &self.lease {
                 Some(lease) => lease.id(),
-                None => self.lease.insert(self.kv.lease(self.ttl).await?).id(),
+                None => self.new_lease().await?,
             };
             match self.claim_with(lease).await {
                 Err(Error::Client(ClientError::Refused(Refusal::NoSuchLease { .. }))) => {
@@ -152,6 +151,18 @@ impl Registration {
                 claimed => return claimed,
             }
         }
+    }
+
+    async fn new_lease(&mut self) -> Result<u64, Error> {
+        let lease = self.kv.lease(self.ttl).await;
+        if let Err(Error::Client(ClientError::NotAuthorised { .. })) = lease {
+            // The refusal of a lease does not name the right that is missing.
+            let key = KeyRange::Key(self.key.clone());
+            self.kv.client().check_rights(key, Level::ReadWrite).await?;
+        }
+        let lease = self.lease.insert(lease?);
+        lease.renew_rarely();
+        Ok(lease.id())
     }
 
     async fn claim_with(&mut self, lease: u64) -> Result<u64, Error> {
@@ -165,7 +176,7 @@ impl Registration {
         let put = |txn: TransactionBuilder| txn.put_leased(key.clone(), value.clone(), lease).run();
         let created = put(txn().if_absent(key.clone())).await?;
         if created.succeeded {
-            self.note(None);
+            self.note_success();
             return Ok(created.revision);
         }
         // An import brings a key back without its lease. Nothing is lost if it has our value.
@@ -175,24 +186,30 @@ impl Registration {
                 .if_value(key.clone(), value.clone()))
             .await?
             .succeeded;
-        let taken = format!(
-            "note: {} has another owner, or another value and no lease; kvctl waits until it is gone",
-            shown(key)
-        );
-        self.note((!is_ours).then_some(taken));
+        if is_ours {
+            self.note_success();
+        } else {
+            let what = format!(
+                "{} has another owner, or another value and no lease",
+                shown(key)
+            );
+            self.note_trouble(&Fault::no(what), "kvctl waits until it is gone");
+        }
         Ok(created.revision)
     }
 
-    /// Tells of each new trouble, and of its end.
-    fn note(&mut self, trouble: Option<String>) {
-        match (&self.trouble, &trouble) {
-            (Some(_), None) => self
-                .printer
-                .note(format_args!("note: {} is registered", shown(&self.key))),
-            (before, Some(now)) if *before != trouble => self.printer.note(now),
-            _ => {}
+    /// Tells of a trouble once. Its text differs between attempts.
+    fn note_trouble(&mut self, fault: &Fault, next: &str) {
+        if self.trouble.replace(fault.code) != Some(fault.code) {
+            self.printer.note(fault.as_note(next));
         }
-        self.trouble = trouble;
+    }
+
+    fn note_success(&mut self) {
+        if self.trouble.take().is_some() {
+            self.printer
+                .note(format_args!("note: {} is registered", shown(&self.key)));
+        }
     }
 
     async fn remove(&mut self) {

@@ -96,6 +96,8 @@ pub(crate) struct EngineOptions {
     pub(crate) seeds: Seeds,
     /// The main engine of the client, if this one carries its watches.
     pub(crate) watches_for: Option<mpsc::WeakUnboundedSender<EngineRequest>>,
+    /// Is told of each link but the first.
+    pub(crate) reconnections: Option<tokio::sync::watch::Sender<()>>,
 }
 
 struct Connected {
@@ -162,6 +164,7 @@ pub(crate) struct Engine {
     connected: Option<Connected>,
     /// The link to a node that has fallen silent. Its answers count until another link is made.
     silent: Option<Connected>,
+    has_had_link: bool,
     pulse: Pulse,
     tasks: JoinSet<Report>,
     attempts: DialAttempts,
@@ -204,6 +207,7 @@ impl Engine {
             greetings: Vec::new(),
             connected: None,
             silent: None,
+            has_had_link: false,
             tasks: JoinSet::new(),
             attempts: DialAttempts::default(),
             not_before: began,
@@ -695,6 +699,11 @@ impl Engine {
             self.hop_to_leader(&greeting);
         }
         self.pulse.note_new_link();
+        if std::mem::replace(&mut self.has_had_link, true)
+            && let Some(reconnections) = &self.options.reconnections
+        {
+            reconnections.send_replace(());
+        }
         self.connected = Some(Connected {
             link,
             target,

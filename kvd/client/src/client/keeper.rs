@@ -95,15 +95,14 @@ impl Keeper {
         }
     }
 
-    /// Stops the renewals, and lets the lease last for its first time to live. If it was renewed, that
-    /// takes a wait and a revocation, so the keeper comes back after the wait.
-    pub(super) async fn let_expire(self) -> Option<Keeper> {
-        if Instant::now() < self.quiet_until {
-            self.grant.disown();
-            return None;
-        }
-        sleep_until(self.grant.asked + self.grant.ttl).await;
-        Some(self)
+    /// The end of the first time to live, if the lease may have been renewed beyond it.
+    pub(super) fn renewed_beyond(&self) -> Option<Instant> {
+        (Instant::now() >= self.quiet_until).then(|| self.grant.asked + self.grant.ttl)
+    }
+
+    /// Stops the renewals, and lets the lease expire.
+    pub(super) fn disown(self) {
+        self.grant.disown();
     }
 
     pub(super) fn refusal(&self) -> Option<&str> {
@@ -113,6 +112,11 @@ impl Keeper {
     /// Renews as often as a holder must.
     pub(super) fn hold(&self) {
         self.renewals.send_replace(HOLDER_RENEWALS_PER_TTL);
+    }
+
+    /// Renews as seldom as a waiter does.
+    pub(super) fn relax(&self) {
+        self.renewals.send_replace(WAITER_RENEWALS_PER_TTL);
     }
 
     /// How long the cluster has lately needed for a commit.

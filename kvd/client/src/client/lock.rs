@@ -18,7 +18,7 @@ use kvd_api::lease::{LEASE_TTL_MS_MIN, LeaseInfo};
 use kvd_api::lock::{Participant, lease_named};
 use kvd_api::protocol::{Consistency, Refusal};
 use kvd_api::rights::Level;
-use tokio::time::timeout;
+use tokio::time::{timeout, timeout_at};
 
 use self::presence::until_gone;
 use super::grant::Grant;
@@ -415,13 +415,16 @@ impl Lock {
     }
 
     /// Like [`leave`](Lock::leave), but the lock stays taken until its first time to live is over. This
-    /// waits for that only if the lease was renewed.
+    /// waits for that, or for `give_up`, only if the lease was renewed.
     #[doc(hidden)]
-    pub async fn leave_after_ttl(self) -> bool {
-        match self.keeper.let_expire().await {
-            Some(keeper) => Lock { keeper, ..self }.leave().await,
-            None => true,
-        }
+    pub async fn leave_after_ttl(self, give_up: impl Future<Output = ()>) -> bool {
+        let Some(end) = self.keeper.renewed_beyond() else {
+            self.keeper.disown();
+            return true;
+        };
+        // The lock is released in both cases.
+        let _ = timeout_at(end, give_up).await;
+        self.leave().await
     }
 
     /// Releases the lock, so that the next client in the queue holds it. `?` turns the error into

@@ -17,6 +17,7 @@ use futures_core::Stream;
 use kvd_api::command::{KeyRange, RangeQuery};
 use kvd_api::history::{Authorship, Changes, KeyChange, Position, WatchQuery};
 use kvd_api::protocol::{Consistency, Refusal, Response};
+use tokio::sync::watch::{Receiver, Sender};
 
 use self::beginnings::Beginning;
 use super::requests::Call;
@@ -128,6 +129,14 @@ impl Client {
         }
     }
 
+    /// Changes whenever a connection of the watches is replaced. A watch cannot tell if the new one leads
+    /// to a store that was made anew, in which its position means nothing.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn reconnections(&self) -> Receiver<()> {
+        self.watchers.reconnections.subscribe()
+    }
+
     /// The revision of the newest write. A read at this revision sees every write that was
     /// acknowledged before the call.
     ///
@@ -163,7 +172,10 @@ impl Client {
 /// The connections on which a client waits for changes. They are apart from its main connection: a
 /// node that says nothing while it waits must not look like a dead one to other calls.
 #[derive(Default)]
-pub(super) struct Connections(Mutex<Vec<Connection>>);
+pub(super) struct Connections {
+    all: Mutex<Vec<Connection>>,
+    pub(super) reconnections: Sender<()>,
+}
 
 #[derive(Clone)]
 struct Connection {
@@ -175,7 +187,7 @@ struct Connection {
 impl Connections {
     /// A connection to the cluster of `owner` that has room for another request.
     fn with_room(&self, owner: &Client) -> Connection {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.all.lock().unwrap_or_else(PoisonError::into_inner);
         let has_room = |it: &&Connection| Arc::strong_count(&it.counted) <= WAITING_MAX;
         if let Some(found) = all.iter().find(has_room) {
             return found.clone();
@@ -186,7 +198,7 @@ impl Connections {
         };
         let (dial, seeds) = (owner.dial.clone(), owner.seeds.clone());
         let new = Connection {
-            client: Client::start(dial, options, seeds, Some(owner.engine.downgrade())),
+            client: Client::start(dial, options, seeds, Some(owner)),
             counted: Arc::default(),
         };
         all.push(new.clone());
@@ -199,7 +211,7 @@ impl Connections {
     }
 
     pub(super) fn clients(&self) -> Vec<Client> {
-        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.all.lock().unwrap_or_else(PoisonError::into_inner);
         all.iter().map(|it| it.client.clone()).collect()
     }
 }

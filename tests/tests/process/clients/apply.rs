@@ -54,6 +54,14 @@ fn tree_is_one_revision_and_only_its_differences_are_written() {
         plan.starts_with("-\tshop/f0/k0\told\n+\tshop/f0/k0\tnew\n"),
         "{plan}"
     );
+    for format in ["plain", "json"] {
+        let quiet = cluster
+            .kvctl_line(&format!(
+                "apply later --prefix shop/ --expand --dry-run -q -o {format}"
+            ))
+            .ok();
+        assert!(!quiet.contains("old"), "{quiet}");
+    }
     for _ in 0..2 {
         assert_eq!(
             revision(&apply(&cluster, "later --prefix shop/ --expand")),

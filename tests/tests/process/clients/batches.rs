@@ -1,6 +1,9 @@
 //! Tests `kvctl watch --batch`.
 
-use kvd_tests::{Background, Cluster};
+use std::fs;
+use std::os::unix::fs::symlink;
+
+use kvd_tests::{Background, Cluster, eventually};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -62,4 +65,40 @@ fn changes_that_never_pause_still_run_the_command() {
         cluster.kvctl_command(&["lock", "writer", "--ttl", "1h", "--", "sh", "-c", &script]),
     );
     assert_eq!(values(&watch).len(), 1);
+}
+
+#[test]
+fn batch_and_registration_follow_a_store_that_is_made_anew() {
+    let mut cluster = Cluster::builder().nodes(1).build();
+    for _ in 0..10 {
+        cluster.kvctl_line("set p/old old").ok();
+    }
+    let watch = watch(&cluster, "1ms", "cat");
+    assert_eq!(values(&watch), ["old"]);
+    let words = ["register", "p/web", "up", "--", "sleep", "1d"];
+    let _service = Background::start(cluster.kvctl_command(&words));
+    assert_eq!(values(&watch), ["old", "up"]);
+    // Both have the connection of their watch when they have seen a change.
+    cluster.kvctl_line("del p/web").ok();
+    eventually("the key", || cluster.kvctl_line("get p/web").code == 0);
+    cluster.nodes[0].stop();
+    cluster.join_again(0);
+    cluster.start_all();
+    while values(&watch) != ["up"] {}
+}
+
+#[test]
+fn only_the_first_run_must_start() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let words = ["watch", "p/", "--prefix", "--batch", "--", "./show"];
+    cluster.kvctl(&words).expect_code(2);
+    let program = cluster.home().join("show");
+    symlink("/bin/cat", &program).expect("a new link");
+    let watch = Background::start(cluster.kvctl_command(&words));
+    assert!(values(&watch).is_empty());
+    fs::remove_file(&program).expect("our link");
+    cluster.kvctl_line("set p/a 1").ok();
+    watch.wait_for_note("runs again");
+    symlink("/bin/cat", &program).expect("a new link");
+    assert_eq!(values(&watch), ["1"]);
 }

@@ -112,3 +112,31 @@ fn long_job_keeps_its_lock_and_releases_it_at_its_end() {
         .ok();
     cluster.kvctl_line("lock job --no-wait -- true").ok();
 }
+
+/// The lease is renewed after 10 s, and would then last until 30 s.
+#[test]
+#[ignore = "slow"]
+fn signal_releases_a_lock_that_waits_for_the_end_of_its_time() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let words = [
+        "lock",
+        "job",
+        "--at-least",
+        "20s",
+        "--",
+        "sh",
+        "-c",
+        "sleep 11; echo $$",
+    ];
+    let mut job = Background::start(cluster.kvctl_command(&words));
+    let id = job.line();
+    eventually("the end of the job", || !is_running(&id));
+    eventually("the end of kvctl", || {
+        let has_ended = job.status().is_some();
+        if !has_ended {
+            job.send(Signal::TERM);
+        }
+        has_ended
+    });
+    cluster.kvctl_line("lock job --no-wait -- true").ok();
+}

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use kvd_api::command::{KeyRange, RangeQuery};
+use kvd_api::nested::COMPARED_KEYS_MAX;
 use kvd_api::protocol::Consistency;
 use kvd_api::wording::counted;
 use kvd_client::client::Client;
@@ -38,10 +39,13 @@ pub(super) struct Change {
     pub(super) new: Option<Bytes>,
 }
 
-/// What `apply` prints. Only a plan shows values.
-pub(super) enum Report {
-    Planned(Difference),
-    Pushed(Difference),
+/// What `apply` prints.
+pub(super) struct Report {
+    pub(super) difference: Difference,
+    /// Nothing was written.
+    pub(super) is_plan: bool,
+    /// It has each key that differs, and not only their numbers.
+    pub(super) shows_values: bool,
 }
 
 impl Difference {
@@ -60,12 +64,14 @@ impl Difference {
             prefix,
             ..Difference::default()
         };
+        let mut listed = 0;
         while let Some(page) = pages.next().await? {
             found.revision = page.result.revision;
             let leases = pages.leases().ok_or_else(too_old)?;
             for (item, lease) in page.result.items.into_iter().zip(leases) {
                 let (key, old) = (item.key, Some(item.value));
                 let new = wanted.remove(&key);
+                listed += 1;
                 found.unleased += u64::from(*lease == 0);
                 match new {
                     Some(_) if *lease != 0 => return Err(has_lease(&key, *lease)),
@@ -74,6 +80,16 @@ impl Difference {
                     new if new == old => found.unchanged += 1,
                     new => found.changes.push(Change { key, old, new }),
                 }
+            }
+            if listed > COMPARED_KEYS_MAX {
+                let what = format!(
+                    "{} has more than {COMPARED_KEYS_MAX} keys",
+                    shown(&found.prefix)
+                );
+                let fault = Fault::new(ExitCode::Refused, what).with_known(NOTHING_WRITTEN);
+                return Err(
+                    fault.with_help("a push compares them all; apply each part to a longer prefix")
+                );
             }
         }
         found
@@ -150,12 +166,9 @@ impl View for Report {
     }
 
     fn plain(&self) -> Vec<u8> {
-        let difference = match self {
-            Report::Planned(difference) => difference,
-            Report::Pushed(difference) => return difference.summary(false).into_bytes(),
-        };
+        let difference = &self.difference;
         let mut text = Vec::new();
-        for Change { key, old, new } in &difference.changes {
+        for Change { key, old, new } in difference.changes.iter().filter(|_| self.shows_values) {
             for (sign, value) in [(b"-", old), (b"+", new)] {
                 text.extend(
                     value
@@ -164,23 +177,20 @@ impl View for Report {
                 );
             }
         }
-        text.extend(difference.summary(true).into_bytes());
+        text.extend(difference.summary(self.is_plan).into_bytes());
         text
     }
 
     fn json(&self) -> Value {
-        let difference = match self {
-            Report::Planned(difference) => difference,
-            Report::Pushed(difference) => return difference.facts(false).to_json(),
-        };
+        let difference = &self.difference;
         let differences = difference.changes.iter().map(|change| KeyDifference {
             key: change.key[..].into(),
             old: change.old.as_deref().map(Into::into),
             new: change.new.as_deref().map(Into::into),
         });
         Applied {
-            differences: Some(differences.collect()),
-            ..difference.facts(true)
+            differences: self.shows_values.then(|| differences.collect()),
+            ..difference.facts(self.is_plan)
         }
         .to_json()
     }

@@ -16,12 +16,7 @@ use crate::fault::{Fault, NOTHING_WRITTEN};
 const IN_PARTS_HELP: &str =
     "--in-parts writes several revisions; readers may see the states between them";
 
-/// Advances the revision of the difference to that of its last write.
-pub(super) async fn push(
-    client: &Client,
-    difference: &mut Difference,
-    in_parts: bool,
-) -> Result<(), Fault> {
+pub(super) fn check_count(difference: &Difference, in_parts: bool) -> Result<(), Fault> {
     let total = difference.changes.len();
     if total > LONG_LIST_MAX && !in_parts {
         let what = format!("{total} keys differ, and one write changes at most {LONG_LIST_MAX}");
@@ -29,6 +24,16 @@ pub(super) async fn push(
             .with_known(NOTHING_WRITTEN)
             .with_help(IN_PARTS_HELP));
     }
+    Ok(())
+}
+
+/// Advances the revision of the difference to that of its last write.
+pub(super) async fn push(
+    client: &Client,
+    difference: &mut Difference,
+    in_parts: bool,
+) -> Result<(), Fault> {
+    let total = difference.changes.len();
     let (mut written, mut size) = (0, LONG_LIST_MAX);
     while written < total {
         let part = &difference.changes[written..total.min(written + size)];

@@ -5,6 +5,7 @@ use std::time::Duration;
 use kvd_api::command::KeyValue;
 use kvd_client::text::documents::Item;
 use kvd_client::{Entry, Mirror, Snapshot};
+use serde::Serialize;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::runner::Runner;
@@ -12,11 +13,11 @@ use super::{outcome, watched_range};
 use crate::cli::WatchArgs;
 use crate::command::Answer;
 use crate::connect::Session;
-use crate::document::Document as _;
+use crate::document::FORMAT_VERSION;
 use crate::document::keys::Items;
 use crate::duration::format_duration;
 use crate::fault::Fault;
-use crate::output::{Printer, json_line};
+use crate::output::Printer;
 use crate::signals::Signals;
 
 /// While changes never end, the command runs after this many times `--settle`.
@@ -26,6 +27,14 @@ const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// How often a waiting watch looks whether it has lost the cluster.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
+
+/// What the command reads.
+#[derive(Serialize)]
+struct Input {
+    v: u8,
+    #[serde(flatten)]
+    items: Items,
+}
 
 pub(crate) async fn run(args: WatchArgs, session: &Session) -> Result<Answer, Fault> {
     let range = watched_range(&args)?;
@@ -49,22 +58,26 @@ async fn follow(
     printer: &Printer,
 ) -> Result<(), Fault> {
     let mut state = mirror.next().await?;
-    let (mut successes, mut pause) = (0, PAUSE_MIN);
+    let (mut successes, mut pause, mut is_first) = (0, PAUSE_MIN, true);
     loop {
         let revision = ("KVD_REVISION", state.revision().to_string().into());
-        let code = runner.run(&[revision], &document(&state)).await?;
-        if code == 0 {
+        let failure = match runner.run(&[revision], &document(&state)).await {
+            Ok(0) => None,
+            Ok(code) => Some(Fault::no(format!("the command exited with code {code}"))),
+            // Later on, its file may just be being replaced.
+            Err(fault) if is_first => return Err(fault),
+            Err(fault) => Some(fault),
+        };
+        is_first = false;
+        let Some(failure) = failure else {
             (successes, pause) = (successes + 1, PAUSE_MIN);
             if args.count == Some(successes) {
                 return Ok(());
             }
             state = next_other(&mut mirror, &state, args.settle, printer).await?;
             continue;
-        }
-        let time = format_duration(pause);
-        printer.note(format_args!(
-            "note: the command exited with code {code}; it runs again in {time}"
-        ));
+        };
+        printer.note(failure.as_note(&format!("it runs again in {}", format_duration(pause))));
         // A change may be the remedy, so it ends the pause.
         if let Ok(changed) = timeout(pause, mirror.next()).await {
             state = settled(&mut mirror, changed?, args.settle).await?;
@@ -127,5 +140,11 @@ fn document(state: &Snapshot) -> Vec<u8> {
         revision: state.revision(),
         local: false,
     };
-    json_line(items.to_json())
+    let input = Input {
+        v: FORMAT_VERSION,
+        items,
+    };
+    let mut json = serde_json::to_vec(&input).expect("all names are text");
+    json.push(b'\n');
+    json
 }

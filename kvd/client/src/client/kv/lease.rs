@@ -147,6 +147,12 @@ impl Lease {
         self.keeper.may_have_ended()
     }
 
+    /// Renews it only three times in each time to live. That suits keys which are put back after a loss.
+    #[doc(hidden)]
+    pub fn renew_rarely(&self) {
+        self.keeper.relax();
+    }
+
     /// Ends the lease, and waits until its keys are deleted. It may have ended already.
     pub async fn revoke(self) -> Result<(), Error> {
         match self.client.revoke_lease(self.id).await {

@@ -13,7 +13,8 @@ use crate::client::{Client, ClientError, Revision, Watch};
 ///
 /// A task applies each revision as a whole, so the copy always shows a state that the cluster has
 /// had. It lags a little, also behind the writes of the same client. In an outage it keeps the last
-/// state. If the changes that it has missed were compacted, it reads all keys again.
+/// state. If the changes that it has missed were compacted, it reads all keys again. So it does if it
+/// reconnects to a store with a lower revision, which was made anew.
 ///
 /// Clones share the copy. The task ends when the last one is dropped.
 #[derive(Clone, Debug)]
@@ -37,6 +38,7 @@ struct Follower {
     state: Sender<State>,
     /// The changes after the snapshot. `None`: all keys must be read again.
     watch: Option<Watch>,
+    reconnections: Receiver<()>,
 }
 
 impl Kv {
@@ -57,6 +59,7 @@ impl Kv {
     /// Like [`mirror`](Kv::mirror), for any range of keys.
     pub async fn mirror_range(&self, range: KeyRange) -> Result<Mirror, Error> {
         let client = self.client.clone();
+        let reconnections = client.reconnections();
         let (snapshot, watch) = load(&client, &range).await?;
         let failure = None;
         let (sender, state) = channel(State { snapshot, failure });
@@ -65,6 +68,7 @@ impl Kv {
             range,
             state: sender.clone(),
             watch: Some(watch),
+            reconnections,
         };
         tokio::spawn(async move {
             tokio::select! {
@@ -175,10 +179,19 @@ impl Follower {
             return Ok(false);
         };
         let has_failed = self.state.borrow().failure.is_some();
-        let followed = if has_failed {
-            self.catch_up(&mut watch).await
+        let change = if has_failed {
+            None
         } else {
-            watch.next().await.map(|revision| self.apply(revision))
+            tokio::select! {
+                biased;
+                Ok(()) = self.reconnections.changed() => None,
+                change = watch.next() => Some(change),
+            }
+        };
+        let is_change = change.is_some();
+        let followed = match change {
+            Some(change) => change.map(|revision| self.apply(revision)),
+            None => self.catch_up(&mut watch).await,
         };
         // Only the history is gone. The keys can be read.
         if !matches!(
@@ -187,12 +200,21 @@ impl Follower {
         ) {
             self.watch = Some(watch);
         }
-        followed.map(|()| !has_failed)
+        followed.map(|()| is_change)
     }
 
     /// A watch of quiet keys never tells that it works again, so this gives it a goal.
     async fn catch_up(&mut self, watch: &mut Watch) -> Result<(), ClientError> {
         let newest = self.client.newest_revision().await?;
+        let asked = self.state.borrow().snapshot.revision();
+        if newest < asked {
+            let oldest = newest;
+            return Err(ClientError::Refused(Refusal::NoSuchRevision {
+                asked,
+                oldest,
+                newest,
+            }));
+        }
         while let Some(revision) = watch.next_until(newest).await? {
             self.apply(revision);
         }

@@ -71,10 +71,12 @@ impl Node {
         };
         let value_of =
             |name: &str| Some(&names.iter().find(|named| named.name == name)?.node.value);
-        let is_dump = |[mark, list]: [&str; 2]| {
-            value_of(mark).is_some() && matches!(value_of(list), Some(Value::List(_)))
-        };
-        if is_dump(["v", "items"]) || is_dump(["header", "kvs"]) {
+        let is_list = |name| matches!(value_of(name), Some(Value::List(_)));
+        let is_export = matches!(value_of("v"), Some(Value::Bare(version)) if version == "1")
+            && (is_list("items") || value_of("key").and(value_of("value")).is_some());
+        let has_term = |header: &[Named]| header.iter().any(|named| named.name == "raft_term");
+        if is_export || matches!(value_of("header"), Some(Value::Names(header)) if has_term(header))
+        {
             return Err(InputError::new("is an export of kvctl or a dump of etcd").with_help(help));
         }
         Ok(())

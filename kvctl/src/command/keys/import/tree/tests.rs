@@ -128,7 +128,7 @@ proptest! {
 
 #[test]
 fn scalars_stay_as_they_are_written() {
-    let yaml = "base: &base {a: 007, b: no}\nmore:\n  <<: *base\n  b: 2027-01-10\nnone:\nlist: [007, 1.50, no, 'true', true]\ntext: |\n  one\n  two\n";
+    let yaml = "base: &base {a: 007, b: no}\nmore:\n  <<: *base\n  b: 2027-01-10\nnone:\nlist: [007, 1.50, no, 'true', true]\ntext: |\n  one\n  two\nvoid: |\n";
     let toml = "a = 0x1F\nb = 1_000\nc = 2027-01-10 10:00:00Z\nd = '''\none\ntwo'''\n[[list]]\nz = +1\ny = 1.50\n";
     let of_yaml = [
         ("base/a", "007"),
@@ -138,6 +138,7 @@ fn scalars_stay_as_they_are_written() {
         ("more/b", "2027-01-10"),
         ("none", ""),
         ("text", "one\ntwo\n"),
+        ("void", ""),
     ];
     let of_toml = [
         ("a", "0x1F"),

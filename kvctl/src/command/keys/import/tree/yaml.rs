@@ -26,8 +26,10 @@ pub(super) fn parse(text: &str) -> Result<Rc<Node>, InputError> {
     if text.contains('\0') {
         return Err(InputError::new("is not YAML: it has a zero byte"));
     }
+    // At the very end of a file, the parser would give an empty block a line end.
+    let text = format!("{}\n#", text.strip_suffix('\n').unwrap_or(text));
     let mut file = File {
-        parser: Parser::new_from_str(text),
+        parser: Parser::new_from_str(&text),
         line: 1,
         anchors: HashMap::new(),
         bytes: text.len(),
