@@ -43,7 +43,8 @@ fn install_nginx(site: &Site, name: &str) {
         .arg(site.file(name, "/usr/local/bin"));
     run_command(copy, b"").ok();
     let set_up = r"mkdir -p /etc/nginx/conf.d /var/lib/nginx /var/log/nginx
-        echo 'user root; pid /run/nginx.pid; events {} http { include conf.d/*.conf; }' >/etc/nginx/nginx.conf
+        echo nobody:x:65534:65534::/:/bin/false >>/etc/passwd; echo nogroup:x:65534: >>/etc/group
+        echo 'pid /run/nginx.pid; events {} http { include conf.d/*.conf; }' >/etc/nginx/nginx.conf
         printf '[Service]\nType=forking\nExecStart=nginx\nExecReload=nginx -s reload\n' >/etc/systemd/system/nginx.service";
     site.run(name, set_up).ok();
 }
