@@ -47,7 +47,11 @@ fn file_with_two_readings_or_beyond_a_limit_is_refused() {
             "line 1: the $ in the value may be text",
         ),
         ("a.toml", "a = 1\na = 2\n", "line 2: is not TOML"),
-        ("a.yaml", "a: 1\n---\nb: 2\n", "second document"),
+        (
+            "a.yaml",
+            "a: 1\n---\nb: 2\n",
+            "line 3: has a second document",
+        ),
         ("a.yaml", "a: !vault x\n", "the tag vault"),
         ("a.yaml", "a: {{ name }}\n", "in quotes"),
         ("a.yaml", "a: 1\n\0b: 2\n", "zero byte"),
@@ -82,6 +86,8 @@ fn file_with_two_readings_or_beyond_a_limit_is_refused() {
             r#"{"key": "a", "v": 1, "value": "b"}"#,
             "kvctl import",
         ),
+        ("a.json", r#"{"key": "a", "value": "b"}"#, "kvctl import"),
+        ("a.json", r#"{"exit_code": 3, "v": 1}"#, "output of kvctl"),
         ("a.conf", "a: 1", "--format"),
     ] {
         fs::write(dir.path().join(name), text).unwrap();

@@ -3,6 +3,7 @@
 mod difference;
 mod push;
 
+use bytes::Bytes;
 use kvd_api::wording::counted;
 use kvd_client::client::Client;
 
@@ -32,22 +33,7 @@ async fn apply(
     client: &Client,
     session: &Session,
 ) -> Result<Answer, Fault> {
-    let prefix = argument(args.prefix.clone());
-    if prefix.is_empty() {
-        return Err(Fault::usage("the prefix is empty"));
-    }
-    if args.prune && !prefix.ends_with(b"/") {
-        let prefix = shown(&prefix);
-        return Err(Fault::usage(format!(
-            "--prune needs a prefix that ends in /; it would also delete {prefix}2/key"
-        ))
-        .with_help(format!("--prefix {prefix}/")));
-    }
-    if args.prune && prefix == "/" {
-        return Err(Fault::usage(
-            "--prune refuses the prefix /, which may be an empty variable before a /",
-        ));
-    }
+    let prefix = prefix(args)?;
     let wanted = Tree::read(args, &prefix)?;
     if wanted.is_empty() {
         let what = format!(
@@ -93,4 +79,24 @@ async fn apply(
         shows_values: false,
     };
     Ok(Answer::confirmed(report, printer))
+}
+
+fn prefix(args: &ApplyArgs) -> Result<Bytes, Fault> {
+    let prefix = argument(args.prefix.clone());
+    if prefix.is_empty() {
+        return Err(Fault::usage("the prefix is empty"));
+    }
+    if args.prune && !prefix.ends_with(b"/") {
+        let prefix = shown(&prefix);
+        return Err(Fault::usage(format!(
+            "--prune needs a prefix that ends in /; it would also delete {prefix}2/key"
+        ))
+        .with_help(format!("--prefix {prefix}/")));
+    }
+    if args.prune && prefix == "/" {
+        return Err(Fault::usage(
+            "--prune refuses the prefix /, which may be an empty variable before a /",
+        ));
+    }
+    Ok(prefix)
 }

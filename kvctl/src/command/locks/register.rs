@@ -154,24 +154,22 @@ impl Registration {
     }
 
     async fn new_lease(&mut self) -> Result<u64, Error> {
-        let lease = self.kv.lease(self.ttl).await;
+        let lease = self.kv.lease_with_random_id(self.ttl).await;
         if let Err(Error::Client(ClientError::NotAuthorised { .. })) = lease {
             // The refusal of a lease does not name the right that is missing.
             let key = KeyRange::Key(self.key.clone());
             self.kv.client().check_rights(key, Level::ReadWrite).await?;
         }
-        let lease = self.lease.insert(lease?);
-        lease.renew_rarely();
-        Ok(lease.id())
+        Ok(self.lease.insert(lease?).id())
     }
 
     async fn claim_with(&mut self, lease: u64) -> Result<u64, Error> {
         let Registration { kv, key, value, .. } = &*self;
         let txn = || kv.client().txn();
-        let has_lease = |lease| Condition::Lease {
+        let has_no_lease = Condition::Lease {
             key: key.clone(),
             op: CmpOp::Equal,
-            lease,
+            lease: 0,
         };
         let put = |txn: TransactionBuilder| txn.put_leased(key.clone(), value.clone(), lease).run();
         let created = put(txn().if_absent(key.clone())).await?;
@@ -180,12 +178,10 @@ impl Registration {
             return Ok(created.revision);
         }
         // An import brings a key back without its lease. Nothing is lost if it has our value.
-        let is_ours = txn().when(has_lease(lease)).run().await?.succeeded
-            || put(txn()
-                .when(has_lease(0))
-                .if_value(key.clone(), value.clone()))
-            .await?
-            .succeeded;
+        let imported = txn()
+            .when(has_no_lease)
+            .if_value(key.clone(), value.clone());
+        let is_ours = kv.has_lease(key, lease).await? || put(imported).await?.succeeded;
         if is_ours {
             self.note_success();
         } else {

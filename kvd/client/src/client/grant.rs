@@ -21,9 +21,19 @@ pub(super) struct Grant {
 
 impl Grant {
     pub(super) async fn new(owner: &Client, ttl: Duration) -> Result<Grant, ClientError> {
+        Grant::with_id(owner, 0, ttl).await
+    }
+
+    /// 0 lets the cluster choose the id.
+    pub(super) async fn with_id(
+        owner: &Client,
+        id: u64,
+        ttl: Duration,
+    ) -> Result<Grant, ClientError> {
         let (client, asked) = (owner.clone(), Instant::now());
         let granting = async move {
-            let id = client.grant_lease(ttl).await?;
+            let ttl_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
+            let id = client.grant_lease_as(id, ttl_ms).await?;
             Ok(Grant {
                 client,
                 id,

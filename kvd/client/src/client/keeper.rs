@@ -114,11 +114,6 @@ impl Keeper {
         self.renewals.send_replace(HOLDER_RENEWALS_PER_TTL);
     }
 
-    /// Renews as seldom as a waiter does.
-    pub(super) fn relax(&self) {
-        self.renewals.send_replace(WAITER_RENEWALS_PER_TTL);
-    }
-
     /// How long the cluster has lately needed for a commit.
     pub(super) fn commit_time(&self) -> Duration {
         self.confirmed.borrow().map_or(Duration::ZERO, |it| it.took)

@@ -122,10 +122,8 @@ impl Client {
     }
 
     /// Writes a command whose steps can be refused, and turns such a refusal into an error.
-    pub(super) async fn write_checked(
-        &self,
-        command: Command,
-    ) -> Result<CommandResult, ClientError> {
+    #[doc(hidden)]
+    pub async fn write_checked(&self, command: Command) -> Result<CommandResult, ClientError> {
         checked(self.write(command).await?)
     }
 }

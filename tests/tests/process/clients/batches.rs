@@ -67,24 +67,50 @@ fn changes_that_never_pause_still_run_the_command() {
     assert_eq!(values(&watch).len(), 1);
 }
 
-#[test]
-fn batch_and_registration_follow_a_store_that_is_made_anew() {
-    let mut cluster = Cluster::builder().nodes(1).build();
-    for _ in 0..10 {
-        cluster.kvctl_line("set p/old old").ok();
-    }
-    let watch = watch(&cluster, "1ms", "cat");
-    assert_eq!(values(&watch), ["old"]);
-    let words = ["register", "p/web", "up", "--", "sleep", "1d"];
-    let _service = Background::start(cluster.kvctl_command(&words));
-    assert_eq!(values(&watch), ["old", "up"]);
-    // Both have the connection of their watch when they have seen a change.
-    cluster.kvctl_line("del p/web").ok();
-    eventually("the key", || cluster.kvctl_line("get p/web").code == 0);
+/// Replaces the store of the only node by an empty one, while a client does not look.
+fn make_anew(cluster: &mut Cluster, client: &mut Background, fill: impl FnOnce(&Cluster)) {
+    client.send(Signal::STOP);
     cluster.nodes[0].stop();
     cluster.join_again(0);
     cluster.start_all();
-    while values(&watch) != ["up"] {}
+    fill(cluster);
+    client.send(Signal::CONT);
+}
+
+#[test]
+fn batch_follows_a_store_that_is_made_anew_at_any_revision() {
+    let mut cluster = Cluster::builder().nodes(1).build();
+    let mut watch = watch(&cluster, "1ms", "cat");
+    assert!(values(&watch).is_empty());
+    cluster.kvctl_line("set p/old old").ok();
+    assert_eq!(values(&watch), ["old"]);
+    for (name, writes) in [("equal", 1), ("higher", 3), ("lower", 1)] {
+        make_anew(&mut cluster, &mut watch, |cluster| {
+            for _ in 0..writes {
+                cluster.kvctl(&["set", &format!("p/{name}"), name]).ok();
+            }
+        });
+        assert_eq!(values(&watch), [name]);
+    }
+}
+
+#[test]
+fn registration_comes_back_in_a_new_store_and_leaves_its_leases_alone() {
+    let mut cluster = Cluster::builder().nodes(1).build();
+    let words = ["register", "web", "up", "--", "sleep", "1d"];
+    let mut service = Background::start(cluster.kvctl_command(&words));
+    let wait_for_key =
+        |cluster: &Cluster| eventually("the key", || cluster.kvctl_line("get web").code == 0);
+    wait_for_key(&cluster);
+    // The key comes back only when the watch has its connection.
+    cluster.kvctl_line("del web").ok();
+    wait_for_key(&cluster);
+    let lease = |cluster: &Cluster| cluster.kvctl_line("get web -o json").json()["lease"].clone();
+    let former = lease(&cluster);
+    make_anew(&mut cluster, &mut service, |_| {});
+    wait_for_key(&cluster);
+    // An id that the cluster has counted could be another client's by now.
+    assert!(former.as_u64() > Some(1 << 40) && lease(&cluster) != former);
 }
 
 #[test]

@@ -37,18 +37,12 @@ pub(super) async fn push(
     let (mut written, mut size) = (0, LONG_LIST_MAX);
     while written < total {
         let part = &difference.changes[written..total.min(written + size)];
-        let result = client.write(command(difference, part)).await;
-        let refused = result.and_then(|result| {
-            result
-                .refusal()
-                .map_or(Ok(result), |refusal| Err(ClientError::Refused(refusal)))
-        });
-        let fault = match refused {
+        let fault = match client.write_checked(command(difference, part)).await {
             Ok(result) if result.succeeded => {
-                let unleased = difference.unleased
-                    + part.iter().filter(|change| change.old.is_none()).count() as u64;
-                difference.unleased =
-                    unleased - part.iter().filter(|change| change.new.is_none()).count() as u64;
+                for change in part {
+                    difference.unleased += u64::from(change.old.is_none());
+                    difference.unleased -= u64::from(change.new.is_none());
+                }
                 difference.revision = result.revision;
                 written += part.len();
                 continue;
@@ -97,11 +91,11 @@ fn command(difference: &Difference, part: &[Change]) -> Command {
 }
 
 fn limit_of(error: &ClientError) -> Option<Limit> {
-    match error {
-        ClientError::Refused(refusal) => match refusal.cause()? {
-            Cause::TooLarge(limit) => Some(limit),
-            _ => None,
-        },
+    let ClientError::Refused(refusal) = error else {
+        return None;
+    };
+    match refusal.cause()? {
+        Cause::TooLarge(limit) => Some(limit),
         _ => None,
     }
 }
@@ -132,7 +126,10 @@ fn explain(error: ClientError, part: &[Change]) -> Fault {
     };
     let fault = Fault::from(error);
     match largest {
-        Some(change) => fault.with_known(format!("the largest is that of {}", shown(&change.key))),
+        Some(change) => fault.with_known(format!(
+            "the limit is exceeded by the key {}",
+            shown(&change.key)
+        )),
         None => fault,
     }
 }

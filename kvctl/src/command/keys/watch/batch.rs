@@ -86,7 +86,7 @@ async fn follow(
     }
 }
 
-/// Waits for a state that differs. After a compaction the mirror may have read the same keys again.
+/// Waits for a state that differs. A key may have come and gone meanwhile.
 async fn next_other(
     mirror: &mut Mirror,
     known: &Snapshot,

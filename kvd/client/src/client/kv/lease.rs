@@ -14,6 +14,9 @@ use crate::client::keeper::Keeper;
 use crate::client::keys::checked;
 use crate::client::{Client, ClientError};
 
+/// Above the ids that a cluster counts, and exact as numbers of JavaScript.
+const RANDOM_IDS: std::ops::Range<u64> = 1 << 52..1 << 53;
+
 /// A lease that is renewed in the background, ten times in each time to live. [`Kv::lease`] creates
 /// it and has an example.
 ///
@@ -45,6 +48,17 @@ impl Kv {
         let (id, client) = (grant.id, self.client.clone());
         let keeper = Keeper::start(grant, Duration::ZERO, pending());
         keeper.hold();
+        Ok(Lease { id, client, keeper })
+    }
+
+    /// A lease for keys that are put back after any loss. It is renewed only three times in each time to
+    /// live. Its id is random: a store that is made anew would give a counted one to somebody else.
+    #[doc(hidden)]
+    pub async fn lease_with_random_id(&self, ttl: Duration) -> Result<Lease, Error> {
+        let id = rand::random_range(RANDOM_IDS);
+        let grant = Grant::with_id(&self.client, id, within_limits(ttl)).await?;
+        let keeper = Keeper::start(grant, Duration::ZERO, pending());
+        let client = self.client.clone();
         Ok(Lease { id, client, keeper })
     }
 
@@ -145,12 +159,6 @@ impl Lease {
     #[must_use]
     pub fn is_lost(&self) -> bool {
         self.keeper.may_have_ended()
-    }
-
-    /// Renews it only three times in each time to live. That suits keys which are put back after a loss.
-    #[doc(hidden)]
-    pub fn renew_rarely(&self) {
-        self.keeper.relax();
     }
 
     /// Ends the lease, and waits until its keys are deleted. It may have ended already.

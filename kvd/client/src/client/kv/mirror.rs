@@ -13,20 +13,22 @@ use crate::client::{Client, ClientError, Revision, Watch};
 ///
 /// A task applies each revision as a whole, so the copy always shows a state that the cluster has
 /// had. It lags a little, also behind the writes of the same client. In an outage it keeps the last
-/// state. If the changes that it has missed were compacted, it reads all keys again. So it does if it
-/// reconnects to a store with a lower revision, which was made anew.
+/// state. If the changes that it has missed were compacted, it reads all keys again. So it does after each
+/// reconnection, because the store may have been made anew.
 ///
 /// Clones share the copy. The task ends when the last one is dropped.
 #[derive(Clone, Debug)]
 pub struct Mirror {
     state: Receiver<State>,
-    /// The revision of the last snapshot that `next` has returned.
+    /// The number of the last state that `next` has returned.
     told: Option<u64>,
 }
 
 #[derive(Debug)]
 struct State {
     snapshot: Snapshot,
+    /// Counts the changes of the keys. A store that was made anew can repeat a revision.
+    number: u64,
     /// Why the last attempt to follow the cluster failed.
     failure: Option<ClientError>,
 }
@@ -38,7 +40,6 @@ struct Follower {
     state: Sender<State>,
     /// The changes after the snapshot. `None`: all keys must be read again.
     watch: Option<Watch>,
-    reconnections: Receiver<()>,
 }
 
 impl Kv {
@@ -61,18 +62,20 @@ impl Kv {
         let client = self.client.clone();
         let reconnections = client.reconnections();
         let (snapshot, watch) = load(&client, &range).await?;
-        let failure = None;
-        let (sender, state) = channel(State { snapshot, failure });
+        let (sender, state) = channel(State {
+            snapshot,
+            number: 0,
+            failure: None,
+        });
         let follower = Follower {
             client,
             range,
             state: sender.clone(),
             watch: Some(watch),
-            reconnections,
         };
         tokio::spawn(async move {
             tokio::select! {
-                () = follower.run() => {}
+                () = follower.run(reconnections) => {}
                 () = sender.closed() => {}
             }
         });
@@ -114,8 +117,8 @@ impl Mirror {
         loop {
             {
                 let state = self.state.borrow();
-                if self.told != Some(state.snapshot.revision()) {
-                    self.told = Some(state.snapshot.revision());
+                if self.told != Some(state.number) {
+                    self.told = Some(state.number);
                     return Ok(state.snapshot.clone());
                 }
             }
@@ -149,10 +152,18 @@ impl Mirror {
 
 impl Follower {
     /// Returns when the client was closed.
-    async fn run(mut self) {
+    async fn run(mut self, mut reconnections: Receiver<()>) {
         let mut pause = Pause::new();
         loop {
-            let failure = match self.step().await {
+            let stepped = tokio::select! {
+                biased;
+                Ok(()) = reconnections.changed() => {
+                    self.watch = None;
+                    continue;
+                }
+                stepped = self.step() => stepped,
+            };
+            let failure = match stepped {
                 Ok(true) => {
                     pause = Pause::new();
                     continue;
@@ -173,25 +184,18 @@ impl Follower {
     async fn step(&mut self) -> Result<bool, ClientError> {
         let Some(mut watch) = self.watch.take() else {
             let (snapshot, watch) = load(&self.client, &self.range).await?;
-            let failure = None;
-            self.state.send_replace(State { snapshot, failure });
+            self.state.send_modify(|state| {
+                state.number += u64::from(!snapshot.iter().eq(&state.snapshot));
+                (state.snapshot, state.failure) = (snapshot, None);
+            });
             self.watch = Some(watch);
             return Ok(false);
         };
         let has_failed = self.state.borrow().failure.is_some();
-        let change = if has_failed {
-            None
+        let followed = if has_failed {
+            self.catch_up(&mut watch).await
         } else {
-            tokio::select! {
-                biased;
-                Ok(()) = self.reconnections.changed() => None,
-                change = watch.next() => Some(change),
-            }
-        };
-        let is_change = change.is_some();
-        let followed = match change {
-            Some(change) => change.map(|revision| self.apply(revision)),
-            None => self.catch_up(&mut watch).await,
+            watch.next().await.map(|revision| self.apply(revision))
         };
         // Only the history is gone. The keys can be read.
         if !matches!(
@@ -200,21 +204,12 @@ impl Follower {
         ) {
             self.watch = Some(watch);
         }
-        followed.map(|()| is_change)
+        followed.map(|()| !has_failed)
     }
 
     /// A watch of quiet keys never tells that it works again, so this gives it a goal.
     async fn catch_up(&mut self, watch: &mut Watch) -> Result<(), ClientError> {
         let newest = self.client.newest_revision().await?;
-        let asked = self.state.borrow().snapshot.revision();
-        if newest < asked {
-            let oldest = newest;
-            return Err(ClientError::Refused(Refusal::NoSuchRevision {
-                asked,
-                oldest,
-                newest,
-            }));
-        }
         while let Some(revision) = watch.next_until(newest).await? {
             self.apply(revision);
         }
@@ -223,7 +218,10 @@ impl Follower {
     }
 
     fn apply(&self, revision: Revision) {
-        self.state.send_modify(|it| it.snapshot.apply(revision));
+        self.state.send_modify(|state| {
+            state.snapshot.apply(revision);
+            state.number += 1;
+        });
     }
 }
 

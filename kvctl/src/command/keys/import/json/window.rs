@@ -121,6 +121,9 @@ impl Window {
                     );
                 }
                 None if self.has_ended => return Err(self.expected("a value")),
+                Some(Err(error)) if error.is_eof() && rest.starts_with(b"\"") => {
+                    self.fill_to_quote()?
+                }
                 _ => self.fill()?,
             }
         }
@@ -144,6 +147,17 @@ impl Window {
     fn consume(&mut self, bytes: usize) {
         self.start += bytes;
         self.position += bytes;
+    }
+
+    /// A pipe gives a long string in many pieces. Only one with a quote can complete it.
+    fn fill_to_quote(&mut self) -> Result<(), InputError> {
+        loop {
+            let known = self.rest().len();
+            self.fill()?;
+            if self.has_ended || self.rest()[known..].contains(&b'"') {
+                return Ok(());
+            }
+        }
     }
 
     /// A value that is cut is parsed again, so the buffer grows much faster than the value.

@@ -71,13 +71,19 @@ impl Node {
         };
         let value_of =
             |name: &str| Some(&names.iter().find(|named| named.name == name)?.node.value);
-        let is_list = |name| matches!(value_of(name), Some(Value::List(_)));
-        let is_export = matches!(value_of("v"), Some(Value::Bare(version)) if version == "1")
-            && (is_list("items") || value_of("key").and(value_of("value")).is_some());
+        let is_of_kvctl = matches!(value_of("v"), Some(Value::Bare(version)) if version == "1");
+        let has_all = |wanted: &[&str]| wanted.iter().all(|name| value_of(name).is_some());
+        let is_record =
+            has_all(&["key", "value"]) && (is_of_kvctl || names.len() == 2 || has_all(&["flags"]));
+        let is_export =
+            is_record || is_of_kvctl && (has_all(&["items"]) || has_all(&["exit_code"]));
         let has_term = |header: &[Named]| header.iter().any(|named| named.name == "raft_term");
         if is_export || matches!(value_of("header"), Some(Value::Names(header)) if has_term(header))
         {
-            return Err(InputError::new("is an export of kvctl or a dump of etcd").with_help(help));
+            return Err(
+                InputError::new("is the output of kvctl, or a dump of etcd or Consul")
+                    .with_help(help),
+            );
         }
         Ok(())
     }

@@ -26,6 +26,7 @@ pub(super) fn parse(text: &str) -> Result<Rc<Node>, InputError> {
     if text.contains('\0') {
         return Err(InputError::new("is not YAML: it has a zero byte"));
     }
+    let last_line = text.lines().count() as u64;
     // At the very end of a file, the parser would give an empty block a line end.
     let text = format!("{}\n#", text.strip_suffix('\n').unwrap_or(text));
     let mut file = File {
@@ -34,7 +35,10 @@ pub(super) fn parse(text: &str) -> Result<Rc<Node>, InputError> {
         anchors: HashMap::new(),
         bytes: text.len(),
     };
-    file.root().map_err(|error| error.at(file.line))
+    file.root().map_err(|error| InputError {
+        line: Some(error.line.unwrap_or(file.line).min(last_line)),
+        ..error
+    })
 }
 
 impl File<'_> {
