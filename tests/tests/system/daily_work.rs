@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::process::Command;
+use std::time::Instant;
 
 use kvd_tests::{
     binaries, code_blocks, commands_of_chapter, commands_of_opening, eventually, run_command,
@@ -117,11 +118,15 @@ fn service_is_listed_while_it_runs_and_a_cron_line_runs_on_one_host() {
                 .count()
         };
         eventually("both services", || listed() == 2);
+        let began = Instant::now();
         site.run("n1", "systemctl stop web").ok();
         assert_eq!(listed(), 1);
+        println!("unlisted {:.2?} after the stop", began.elapsed());
+        let began = Instant::now();
         site.run("n2", "systemctl kill --signal KILL web; systemctl stop web")
             .ok();
         eventually("the end of the lease", || listed() == 0);
+        println!("unlisted {:.2?} after the kill", began.elapsed());
 
         let cron = r#"sh -c "$(sed -n 's/^[^#].* root //p' /etc/cron.d/report)""#;
         for _ in 0..3 {
