@@ -4,9 +4,9 @@ use clap::builder::styling::Styles;
 use clap::error::ErrorKind;
 
 /// The commands of `kvctl` that `kvd` does not have.
-const COMMANDS: &str = "auth backup bench cas cert check compact context debug del edit elect \
-    export get health history import incr init leader lease lock ls member node \
-    put role schema set shell status timeline top txn user watch whoami why";
+const COMMANDS: &str = "apply auth backup bench cas cert check compact context debug del edit \
+    elect export get health history import incr init leader lease lock ls member node \
+    put register role schema set shell status timeline top txn user watch whoami why";
 
 /// Ends this process with a message if `word` is a command of `kvctl`.
 pub(super) fn refer(word: Option<&String>) {
