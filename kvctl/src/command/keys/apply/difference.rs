@@ -1,4 +1,4 @@
-//! Compares the keys below a prefix with those of the files, and shows the result.
+//! Compares a prefix with the files, and shows the difference.
 
 use std::collections::BTreeMap;
 

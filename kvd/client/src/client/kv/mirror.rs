@@ -13,8 +13,8 @@ use crate::client::{Client, ClientError, Revision, Watch};
 ///
 /// A task applies each revision as a whole, so the copy always shows a state that the cluster has
 /// had. It lags a little, also behind the writes of the same client. In an outage it keeps the last
-/// state. If the changes that it has missed were compacted, it reads all keys again. So it does after each
-/// reconnection, because the store may have been made anew.
+/// state. If the changes that it has missed were compacted, it reads all keys again. It also does that after
+/// each reconnection, because the store may have been made anew.
 ///
 /// Clones share the copy. The task ends when the last one is dropped.
 #[derive(Clone, Debug)]

@@ -22,7 +22,7 @@ use crate::wire::{Element as _, List, Out, SHORT_BYTES, Shown, Sink};
 /// A part of `RangeStream` ends with the key that reaches this size.
 const PART_BYTES: usize = 256 << 10;
 
-/// A sort above this size is a [`Batch`]. A page of a thousand keys is none, and does not wait behind those.
+/// A sort above this size is a [`Batch`]. A page of a thousand keys is smaller, so it never waits for a batch.
 const BATCH_BYTES_MIN: usize = 256 << 10;
 
 /// The keys that a range answers with.
