@@ -12,6 +12,7 @@ mod files;
 pub(crate) mod help;
 mod live;
 mod node;
+mod past;
 mod records;
 mod rights;
 mod token;
@@ -23,6 +24,8 @@ use std::time::Duration;
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use kvd_client::bootstrap::{EtcdAddress, Extras, FurtherHost};
+
+use crate::moment::Moment;
 
 pub(crate) use backup::{BackupFormat, BackupVerb};
 pub(crate) use bench::{BenchArgs, Mix};
@@ -38,6 +41,7 @@ pub(crate) use files::{
 };
 pub(crate) use live::{LatencyArgs, PingArgs, StatusArgs, TopArgs};
 pub(crate) use node::{NodeVerb, OutageArgs};
+pub(crate) use past::{HistoryArgs, UndoArgs};
 pub(crate) use records::{DebugArgs, SourceArgs, TimelineArgs, WhyVerb};
 pub(crate) use rights::{
     AuthVerb, HttpDoor, LevelArgs, MembershipArgs, PasswordArgs, PermissionArgs, RoleVerb, UserVerb,
@@ -195,15 +199,10 @@ pub(crate) enum Verb {
     Txn(TxnArgs),
     /// Print changes as they happen, or run a command for each.
     Watch(WatchArgs),
-    /// List the kept versions of a key.
-    History {
-        /// The key.
-        #[arg(value_parser = a_key())]
-        key: OsString,
-        /// Print the time and the author of each change too.
-        #[arg(long)]
-        authors: bool,
-    },
+    /// List the versions of a key, or the changes below a prefix.
+    History(HistoryArgs),
+    /// Take back a revision, or the changes below a prefix.
+    Undo(UndoArgs),
     /// Drop past revisions, or set how many are kept.
     Compact(CompactArgs),
     /// Manage leases, whose keys disappear when they expire.
@@ -370,6 +369,9 @@ pub(crate) struct GetArgs {
     /// Read the keys as they were at this revision.
     #[arg(long, value_name = "REV")]
     pub(crate) rev: Option<u64>,
+    /// Read the keys as they were at this revision or time, such as 10:00 or "2 hours ago".
+    #[arg(long, value_name = "WHEN", conflicts_with = "rev")]
+    pub(crate) at: Option<Moment>,
 }
 
 /// `del`
@@ -400,6 +402,9 @@ pub(crate) struct LsArgs {
     /// Draw the keys as a tree, with folders that end with a slash.
     #[arg(long)]
     pub(crate) tree: bool,
+    /// Read the keys as they were at this revision or time, such as 10:00 or "2 hours ago".
+    #[arg(long, value_name = "WHEN")]
+    pub(crate) at: Option<Moment>,
 }
 
 /// `cas`

@@ -12,6 +12,7 @@ mod keys;
 mod locks;
 mod manual;
 mod nodes;
+mod progress;
 mod rights;
 mod shell;
 mod state;
@@ -123,7 +124,8 @@ async fn dispatch(verb: Verb, global: &Global, memory: &Memory) -> Result<Answer
         Verb::Txn(args) => keys::txn::run(args, &session()?).await,
         Verb::Watch(args) if args.batch => keys::watch::batch::run(args, &session()?).await,
         Verb::Watch(args) => keys::watch::run(args, &session()?).await,
-        Verb::History { key, authors } => keys::history::run(key, authors, &session()?).await,
+        Verb::History(args) => keys::history::run(args, &session()?).await,
+        Verb::Undo(args) => keys::undo::run(args, global, &session()?).await,
         Verb::Compact(args) => keys::compact::run(&args, global, &session()?).await,
         Verb::Lease(verb) => locks::lease::run(verb, global, &session()?).await,
         Verb::Lock(args) => locks::lock::lock(args, global.has_timeout, &session()?).await,
@@ -135,7 +137,7 @@ async fn dispatch(verb: Verb, global: &Global, memory: &Memory) -> Result<Answer
         Verb::Import(args) if args.dry_run => keys::import::dry_run(&args),
         Verb::Import(args) => keys::import::run(args, &session()?).await,
         Verb::Apply(args) => keys::apply::run(args, global, &session()?).await,
-        Verb::Export(args) => keys::export::run(args, &session()?).await,
+        Verb::Export(args) => keys::export::run(args, session, &Printer::new(global)).await,
         Verb::Backup(BackupVerb::Save {
             file: Some(file),
             if_not_exists: true,

@@ -14,6 +14,7 @@ pub(crate) mod from_etcd;
 pub(crate) mod keys;
 pub(crate) mod leases;
 pub(crate) mod members;
+pub(crate) mod past;
 pub(crate) mod records;
 pub(crate) mod rights;
 pub(crate) mod schema;

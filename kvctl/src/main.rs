@@ -13,6 +13,7 @@ mod exit;
 mod fault;
 mod job;
 mod memory;
+mod moment;
 mod output;
 mod signals;
 mod subprocess;

@@ -51,7 +51,7 @@ pub(crate) struct WatchArgs {
 /// `compact`
 #[derive(Debug, Args)]
 #[command(
-    after_help = "On a terminal it asks first. A limit that is not given stays as it is. A new cluster keeps one hour, and at most a quarter of the size of the live data but at least 64 MiB. With the etcd API it keeps 512 MiB, of any age."
+    after_help = "On a terminal it asks first. A limit that is not given stays as it is. A new cluster keeps seven days, and at most a quarter of the size of the live data but at least 64 MiB. With the etcd API it keeps 512 MiB, of any age."
 )]
 pub(crate) struct CompactArgs {
     /// Drop everything before this revision; by default all past revisions.

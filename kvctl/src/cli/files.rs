@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::{Args, ValueEnum};
 
+use crate::moment::Moment;
+
 /// The arguments that only the import of a file has.
 const OF_FILES: [&str; 3] = ["file", "resume", "ReadingArgs"];
 
@@ -268,6 +270,12 @@ pub(crate) struct ExportArgs {
     /// Send the request to this node; with --consistency local, read the node's own state.
     #[arg(long, value_name = "NAME")]
     pub(crate) node: Option<String>,
+    /// Read the keys as they were at this revision or time, such as 10:00 or "2 hours ago".
+    #[arg(long, value_name = "WHEN")]
+    pub(crate) at: Option<Moment>,
+    /// Read a backup of kvd or a snapshot of etcd, without a cluster.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["node", "at"])]
+    pub(crate) backup: Option<PathBuf>,
 }
 
 /// File formats of `export`.

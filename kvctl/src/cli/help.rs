@@ -19,7 +19,7 @@ const GROUPS: [Group; 6] = [
         everyday: &[
             "set", "get", "del", "ls", "incr", "txn", "watch", "import", "export",
         ],
-        rare: &["apply", "cas", "edit", "history", "compact"],
+        rare: &["apply", "cas", "edit", "history", "undo", "compact"],
     },
     Group {
         title: "Locks and leases",

@@ -21,10 +21,15 @@ pub(super) async fn name_cluster(
     Ok(cluster)
 }
 
+/// Whether [`confirm`] needs an answer.
+pub(super) fn asks(global: &Global) -> bool {
+    !global.yes && std::io::stdin().is_terminal()
+}
+
 /// Asks for confirmation if standard input is a terminal. Without a terminal, or with `--yes`, the
 /// answer is yes.
 pub(super) fn confirm(question: &str, global: &Global) -> Result<(), Fault> {
-    if global.yes || !std::io::stdin().is_terminal() {
+    if !asks(global) {
         return Ok(());
     }
     if global.no_input {

@@ -5,6 +5,7 @@ use kvd_api::memory::MemoryStatus;
 use kvd_api::status::{NodeStatus, StorageStatus};
 use kvd_timeline::Stages;
 
+use super::past::HistoryExtent;
 use super::records::RecordedEvent;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -66,6 +67,9 @@ pub(crate) struct ClusterReport {
     /// The memory of the voter with the smallest budget, or of the node of `--node`; null if only
     /// nodes of older releases answer.
     pub(crate) memory: Option<MemberMemory>,
+    /// The present revision and the history, at the node that has applied most; null if only nodes of
+    /// older releases answer.
+    pub(crate) history: Option<HistoryExtent>,
 }
 
 /// A link between two members.

@@ -56,14 +56,14 @@ pub(crate) struct Applied {
     pub(crate) differences: Option<Vec<KeyDifference>>,
 }
 
-/// A key that differs from the files.
+/// A key that would be written or deleted.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct KeyDifference {
     /// The key.
     pub(crate) key: Text,
     /// Its present value; null if it is absent.
     pub(crate) old: Option<Text>,
-    /// Its value in the files; null if they lack it.
+    /// The value that it would get; null if it would be deleted.
     pub(crate) new: Option<Text>,
 }
 

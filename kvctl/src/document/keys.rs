@@ -158,11 +158,13 @@ pub(crate) struct TransactionLine {
     pub(crate) revision: u64,
 }
 
-/// The kept versions of a key.
+/// The kept versions of a key, or with `--each` of the keys below a prefix.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct History {
     /// The oldest first.
     pub(crate) changes: Vec<AuthoredChange>,
+    /// False if the question reaches back beyond the history, so that earlier changes may be missing.
+    pub(crate) complete: bool,
 }
 
 /// A change of the history.

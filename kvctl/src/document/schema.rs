@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 
 use super::failure::Failure;
 use super::{
-    FORMAT_VERSION, access, bench, checks, cluster, files, from_etcd, keys, leases, members,
+    FORMAT_VERSION, access, bench, checks, cluster, files, from_etcd, keys, leases, members, past,
     records, rights,
 };
 
@@ -136,7 +136,13 @@ const COMMANDS: &[(&str, &[Form])] = &[
         ],
     ),
     ("health", &[one::<cluster::HealthVerdict>()]),
-    ("history", &[list::<keys::History, keys::AuthoredChange>()]),
+    (
+        "history",
+        &[
+            list::<keys::History, keys::AuthoredChange>(),
+            list::<past::RevisionList, past::RevisionSummary>(),
+        ],
+    ),
     (
         "import",
         &[
@@ -206,6 +212,7 @@ const COMMANDS: &[(&str, &[Form])] = &[
             one::<keys::TransactionLine>(),
         ],
     ),
+    ("undo", &[one::<past::Undone>()]),
     ("user add", &[RIGHTS_CHANGED]),
     ("user grant", &[RIGHTS_CHANGED]),
     ("user list", &[list::<rights::Users, rights::User>()]),

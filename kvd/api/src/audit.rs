@@ -22,7 +22,7 @@ const RANGES_MAX: usize = 4;
 /// Writes the lines of one connection. It knows the address and the certificate.
 pub trait Trail: fmt::Debug + Send + Sync {
     /// Writes that an action has taken effect, or may have.
-    fn acted(&self, who: &Principal, action: &str, outcome: Outcome);
+    fn acted(&self, who: &Principal, action: &str, outcome: Outcome, deletion: Option<Deletion>);
 
     /// Counts a refusal, and writes it unless there are too many.
     fn refused(&self, who: Option<&Principal>, why: &str);
@@ -31,11 +31,20 @@ pub trait Trail: fmt::Debug + Send + Sync {
     fn logged_in(&self, user: &str, table: &RightsTable, refusal: Option<&str>) {
         let who = Principal::new(Role::Client, user);
         match refusal {
-            None => self.acted(&who, "log in", Outcome::Definite),
+            None => self.acted(&who, "log in", Outcome::Definite, None),
             // An unknown name may be a password that was typed into the wrong field.
             Some(why) => self.refused(table.users.contains_key(user).then_some(&who), why),
         }
     }
+}
+
+/// What a write has deleted.
+#[derive(Debug, Clone, Copy)]
+pub struct Deletion {
+    /// The revision of the write.
+    pub revision: u64,
+    /// The number of deleted keys.
+    pub keys: u64,
 }
 
 /// An action that has begun. Its line is written when this is dropped, so a client cannot avoid that
@@ -49,6 +58,7 @@ pub struct Deed {
     is_deletion: bool,
     /// `None`: it had no effect.
     outcome: Option<Outcome>,
+    deletion: Option<Deletion>,
 }
 
 impl Deed {
@@ -105,6 +115,7 @@ impl Deed {
             action,
             is_deletion,
             outcome: Some(Outcome::Unknown),
+            deletion: None,
         })
     }
 
@@ -119,12 +130,15 @@ impl Deed {
 
     /// Ends with the result of the command.
     pub fn ran(mut self, result: &CommandResult) {
-        let has_deleted = |step: &OpResult| match step {
-            OpResult::Ran { deleted, .. } => deleted.iter().any(|count| *count > 0),
-            _ => matches!(step, OpResult::Deleted { count: 1.., .. }),
+        let deleted = |step: &OpResult| match step {
+            OpResult::Ran { deleted, .. } => deleted.iter().sum(),
+            OpResult::Deleted { count, .. } => *count,
+            _ => 0,
         };
+        let (revision, keys) = (result.revision, result.results.iter().map(deleted).sum());
+        self.deletion = (keys > 0).then_some(Deletion { revision, keys });
         let has_effect = if self.is_deletion {
-            result.results.iter().any(has_deleted)
+            keys > 0
         } else {
             !result.results.iter().any(OpResult::is_undone)
         };
@@ -140,7 +154,8 @@ impl Deed {
 impl Drop for Deed {
     fn drop(&mut self) {
         if let Some(outcome) = self.outcome {
-            self.trail.acted(&self.who, &self.action, outcome);
+            self.trail
+                .acted(&self.who, &self.action, outcome, self.deletion);
         }
     }
 }
@@ -184,10 +199,17 @@ fn action_of(request: &Request) -> Option<String> {
 fn deletions(command: &Command) -> Vec<String> {
     let mut ranges = Vec::new();
     let Ok(()) = command.row().parts.walk(|part| {
-        if let Part::Delete { keys, .. } = part
-            && let Keys::Prefix(start) | Keys::From(start) | Keys::Between(start, _) = keys
-        {
-            ranges.push((start, keys));
+        if let Part::Delete { keys, .. } = part {
+            match keys {
+                Keys::Prefix(start) | Keys::From(start) | Keys::Between(start, _) => {
+                    ranges.push((start, keys));
+                }
+                // A push or an undo deletes a whole prefix key by key.
+                Keys::Key(key) if matches!(command, Command::Long { .. }) => {
+                    ranges.push((key, keys));
+                }
+                _ => {}
+            }
         }
         Ok::<(), std::convert::Infallible>(())
     });

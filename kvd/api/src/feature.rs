@@ -128,6 +128,8 @@ features! {
     CARRIERS = (10, 9, 9, 8);
     /// Long transactions without etcd's API.
     LONG_TRANSACTIONS = (10, 9, 9, 8);
+    /// A time stands for a revision, and nodes tell what an undo needs.
+    UNDO = (10, 9, 9, 8);
 }
 
 impl Feature {

@@ -23,9 +23,28 @@ pub struct HistoryLimits {
     pub max_bytes: u64,
 }
 
+/// What a changed key counts in the size of the history, beside its name and the past value. Snapshots
+/// and hashes depend on this number. The memory that it takes is less.
+pub const CHANGE_BYTES: u64 = 200;
+
 /// The least history that is kept by size unless a limit is set.
 pub const HISTORY_BYTES_MIN: u64 = 64 << 20;
 
+impl HistoryLimits {
+    /// What replaces the default limits once all members know command version 10. The odd millisecond
+    /// tells these limits from seven days that an administrator has set.
+    pub const WEEK: HistoryLimits = HistoryLimits {
+        max_age_ms: 7 * 24 * 3_600_000 + 1,
+        max_bytes: 0,
+    };
+
+    /// Whether these limits are the ones with which a history begins, or [`HistoryLimits::WEEK`].
+    pub fn is_default(self) -> bool {
+        self == HistoryLimits::default() || self == HistoryLimits::WEEK
+    }
+}
+
+/// The limits with which a history begins. Old logs depend on them.
 impl Default for HistoryLimits {
     fn default() -> HistoryLimits {
         HistoryLimits {

@@ -45,6 +45,8 @@ pub mod memory;
 pub mod names;
 pub mod nested;
 #[doc(hidden)]
+pub mod past;
+#[doc(hidden)]
 pub mod profile;
 pub mod protocol;
 #[doc(hidden)]

@@ -27,6 +27,7 @@ use crate::limits::LimitError;
 use crate::members::{MEMBER_EDITS_CEILING, MemberState};
 pub use crate::members::{MEMBERS_CEILING, MemberAddress};
 use crate::memory::MemoryStatus;
+use crate::past::{FormerPage, FormerQuery, Latest, Reach};
 use crate::rights::{Guard, OwnRights, RightsTable};
 use crate::settings::NodeSettings;
 use crate::wording::counted;
@@ -460,6 +461,30 @@ pub enum Request {
     },
     /// Asks which links of this node are carried by TCP. Response: [`Response::TcpLinks`].
     TcpLinks,
+    /// Asks how far back the history reaches. Response: [`Response::Reach`].
+    Reach {
+        /// The time whose revision is wanted, in milliseconds since 1970.
+        unix_ms: u64,
+        /// How recent the answer must be.
+        consistency: Consistency,
+        /// How long the client waits for the response.
+        timeout_ms: u32,
+    },
+    /// Reads what keys held before some revisions, linearizably. Response: [`Response::Former`].
+    Former {
+        /// The keys and the revisions.
+        query: FormerQuery,
+        /// How long the client waits for the response.
+        timeout_ms: u32,
+    },
+    /// Reads the last change of each key, linearizably. Response: [`Response::Latest`].
+    Latest {
+        /// Each key, with the lease that the client would give it.
+        #[serde(deserialize_with = "vec_at_most::<_, _, ANSWER_ITEMS_CEILING>")]
+        keys: Vec<(Bytes, u64)>,
+        /// How long the client waits for the response.
+        timeout_ms: u32,
+    },
 }
 
 /// The state that a [`Request::ReadWithLeases`] reads.
@@ -822,6 +847,12 @@ pub enum Response {
     HoldsUsers(bool),
     /// To [`Request::TcpLinks`]: the names of the members at their other ends.
     TcpLinks(#[serde(deserialize_with = "vec_at_most::<_, _, MEMBERS_CEILING>")] Vec<String>),
+    /// To [`Request::Reach`].
+    Reach(Reach),
+    /// To [`Request::Former`].
+    Former(FormerPage),
+    /// To [`Request::Latest`]: the first keys of the request, as many as fit into one answer.
+    Latest(#[serde(deserialize_with = "vec_at_most::<_, _, ANSWER_ITEMS_CEILING>")] Vec<Latest>),
 }
 
 /// The alarm about lines of one cluster that run at the same time. Each has a name and nodes.

@@ -143,6 +143,13 @@ impl Request {
             // The answer has only the leases that the caller may see.
             Request::Leases { .. } => row(Read, Feature::HISTORY, ClusterState),
             Request::HistoryLimits { .. } => row(Read, Feature::ETCD, ClusterState),
+            Request::Reach { consistency, .. } => row(Status, Feature::UNDO, state(*consistency)),
+            // Without a range, the rights are decided for each key of the answer.
+            Request::Former { query, .. } => Row {
+                access: Access::new(Read, query.range.as_ref()),
+                ..row(Read, Feature::UNDO, ClusterState).counted(Kind::Read)
+            },
+            Request::Latest { .. } => row(Read, Feature::UNDO, ClusterState).counted(Kind::Read),
             Request::Backup { consistency, .. } => row(BackUp, Feature::VIEWS, state(*consistency))
                 .reading(&KeyRange::All)
                 .counted(Kind::Long),

@@ -15,4 +15,4 @@ mod format;
 mod save;
 
 pub use format::{BackupError, BackupHeader, BackupScan, BackupSummary, Front};
-pub use save::{Draft, Progress, SaveError, inspect, load, save};
+pub use save::{Draft, Progress, SaveError, inspect, load, read, save};

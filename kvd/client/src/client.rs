@@ -50,6 +50,7 @@ mod leases;
 mod link;
 mod lock;
 mod pages;
+mod past;
 mod pause;
 mod pulse;
 mod requests;

@@ -170,7 +170,12 @@ impl Budget {
     /// The size to which a history is cut in this room. That begins when it takes seven eighths, so that
     /// writes rarely wait for it.
     pub fn history_cut(history_bytes: u64, room: u64) -> Option<u64> {
-        (history_bytes > room / 8 * 7).then_some(room / 8 * 5)
+        (history_bytes > room / 8 * 7).then_some(Budget::history_after_cut(room))
+    }
+
+    /// What such a cut leaves of the history.
+    pub(crate) fn history_after_cut(room: u64) -> u64 {
+        room / 8 * 5
     }
 }
 

@@ -4,7 +4,7 @@
 //! - The [`WatchIndex`] finds the watchers that new revisions wake. [`Proofs`] take a watcher past
 //!   revisions that were dropped, and [`Events`] are what it then receives.
 //! - [`pages`] are the answers of a limited size, for kvd's own protocol and the HTTP API. Their requests
-//!   wait in a [`Backlog`].
+//!   wait in a [`Backlog`]. The pages of [`undo`] tell what keys held before some revisions.
 //!
 //! Long work is an `async` function that waits for nothing but its [`Pace`]. So the caller decides
 //! whether it pauses, or gives up after some [`Steps`].
@@ -23,6 +23,7 @@ mod selection;
 mod size;
 #[cfg(test)]
 mod tests;
+pub mod undo;
 
 use bytes::Bytes;
 use kvd_api::span::Span;

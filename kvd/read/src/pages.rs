@@ -14,14 +14,14 @@ use crate::{Proofs, Steps};
 
 /// The most keys that a page of the past visits. It bounds the time of a page that finds few:
 /// following the overwrites of a key takes up to 3 microseconds.
-const PAST_VISITS_MAX: usize = 2048;
+pub(crate) const PAST_VISITS_MAX: usize = 2048;
 
 /// The most changed keys that one answer looks at, and the most steps of its proof: about a millisecond
 /// of work each.
 const VISITS_MAX: usize = 32_768;
 
 /// The keys and values of a page for which there is no room. Usually that is a small answer.
-const PAGE_BYTES_MIN: usize = SMALL_ANSWER_BYTES / 4;
+pub(crate) const PAGE_BYTES_MIN: usize = SMALL_ANSWER_BYTES / 4;
 
 /// A page of the changes of a key ends when its keys and values have this size.
 const HISTORY_PAGE_BYTES: usize = 1 << 20;
@@ -55,7 +55,7 @@ pub struct Work {
     pub proof_steps: usize,
 }
 
-fn value_len(item: Option<Item<'_>>) -> usize {
+pub(crate) fn value_len(item: Option<Item<'_>>) -> usize {
     item.map_or(0, |item| item.value_len())
 }
 
@@ -70,8 +70,8 @@ pub fn past(
     query: &RangeQuery,
     charge: &Charge,
 ) -> Result<PastPage, NotKept> {
-    let (oldest, newest) = (store.oldest_revision(), store.revision());
-    if !(oldest..=newest).contains(&revision) {
+    if !store.has_state_of(revision) {
+        let (oldest, newest) = (store.oldest_revision(), store.revision());
         return Err(NotKept { oldest, newest });
     }
     let span = Span::from(&query.range);

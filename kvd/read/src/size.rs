@@ -3,6 +3,7 @@
 use kvd_api::codec::encoded_len;
 use kvd_api::command::{KeyValue, OpResult, RangeResult};
 use kvd_api::history::KeyChange;
+use kvd_api::past::{Former, Held};
 use kvd_api::protocol::Response;
 
 /// The memory overhead of an answer, or of one key in it.
@@ -15,6 +16,7 @@ const TABLE_GROWTH: usize = 4;
 /// must be encoded, and the answer keeps them alive. A kind that is not named here counts as a table.
 pub fn answer_bytes(response: &Response) -> usize {
     let of_item = |item: &KeyValue| ITEM_BYTES + item.key.len() + item.value.len();
+    let of_held = |held: &Option<Held>| ITEM_BYTES + held.as_ref().map_or(0, |it| it.value.len());
     let items = if let Response::Changes(answer)
     | Response::AuthoredChanges {
         changes: answer, ..
@@ -35,6 +37,11 @@ pub fn answer_bytes(response: &Response) -> usize {
         items.iter().map(of_item).sum()
     } else if let Response::Authored(Some(found)) = response {
         of_item(&found.0)
+    } else if let Response::Former(page) = response {
+        let of_change = |change: &Former| change.key.len() + of_held(&change.held);
+        page.changes.iter().map(of_change).sum()
+    } else if let Response::Latest(keys) = response {
+        keys.iter().map(|latest| of_held(&latest.held)).sum()
     } else if let Response::Leases { leases, .. } = response {
         leases.len() * ITEM_BYTES
     } else if let Response::Replied { reply: bytes, .. }

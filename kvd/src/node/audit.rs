@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use kvd_api::audit::Trail;
+use kvd_api::audit::{Deletion, Trail};
 use kvd_api::auth::Principal;
 use kvd_api::protocol::Outcome;
 use parking_lot::Mutex;
@@ -120,7 +120,7 @@ impl Witness {
 }
 
 impl Trail for Witness {
-    fn acted(&self, who: &Principal, action: &str, outcome: Outcome) {
+    fn acted(&self, who: &Principal, action: &str, outcome: Outcome, deletion: Option<Deletion>) {
         let (by, certificate, from) = (
             who.user(),
             self.serial(),
@@ -131,7 +131,8 @@ impl Trail for Witness {
         } else {
             "outcome unknown"
         };
-        tracing::info!(target: TARGET, action, by, certificate, from, way = self.way, "{outcome}");
+        let (revision, deleted) = deletion.map(|it| (it.revision, it.keys)).unzip();
+        tracing::info!(target: TARGET, action, by, certificate, from, way = self.way, revision, deleted, "{outcome}");
     }
 
     fn refused(&self, who: Option<&Principal>, reason: &str) {

@@ -58,7 +58,7 @@ impl Store {
         self.etcd = Some(Arc::default());
         let fresh = || History::after(self.revision, HistoryLimits::default());
         let history = self.history.get_or_insert_with(fresh);
-        if history.limits == HistoryLimits::default() {
+        if history.limits.is_default() {
             history.limits = etcd::HISTORY_LIMITS;
         }
         self.raise_revision(1);

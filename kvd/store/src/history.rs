@@ -20,9 +20,10 @@
 //! `History::agreed_first` is replicated. What lies before it does not belong to the state any more
 //! and is freed in small slices, which each replica does at its own pace.
 
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 use std::sync::Arc;
 
+pub(crate) use kvd_api::history::CHANGE_BYTES;
 use kvd_api::history::{HISTORY_BYTES_MIN, HistoryLimits};
 use serde::{Deserialize, Serialize};
 
@@ -39,6 +40,7 @@ mod item;
 mod past;
 mod search;
 mod spared;
+mod times;
 mod touched;
 mod visits;
 
@@ -50,10 +52,6 @@ pub use past::Keys;
 pub use touched::ChangedKeys;
 pub(crate) use touched::{Effect, Touched};
 pub use visits::{ByRevision, Event, NotKept, Visits};
-
-/// What a changed key counts beside its name and the past value. Snapshots and hashes depend on
-/// this number. The memory that it takes is less.
-pub(crate) const CHANGE_BYTES: u64 = 200;
 
 /// The revisions that are kept.
 #[derive(Debug, Clone)]
@@ -82,6 +80,7 @@ pub(crate) struct History {
     /// How many keys were changed since [`History::free`] was called.
     fresh: usize,
     pub(crate) signer: Signer,
+    pub(crate) times: times::Times,
 }
 
 /// The changes of one revision.
@@ -136,6 +135,7 @@ impl History {
             freed: 0,
             fresh: 0,
             signer: Signer::default(),
+            times: times::Times::default(),
         }
     }
 
@@ -208,12 +208,19 @@ impl History {
     fn begin_at(&mut self, revision: u64) {
         if let Some(dropped) = self.changes.get(&(revision - 1)) {
             self.dropped_bytes = self.dropped_bytes.max(dropped.dated.added_bytes);
+            if revision > self.first {
+                self.times.drop_through(revision - 1, dropped);
+            }
         }
         self.first = self.first.max(revision);
     }
 
-    /// Derives how much was dropped, after all changes were read from a snapshot.
-    pub(crate) fn count_dropped(&mut self) {
+    /// Derives the order of the times, and how much was dropped, after all changes were read from a
+    /// snapshot.
+    pub(crate) fn finish_reading(&mut self) {
+        for (revision, change) in self.changes.iter_from(Bound::Included(&self.first)) {
+            self.times.add(*revision, change);
+        }
         let oldest = self.changes.get(&self.first);
         self.dropped_bytes = oldest.map_or(self.added_bytes, |oldest| {
             let keys = oldest.keys.as_slice().iter();
@@ -234,6 +241,7 @@ impl History {
             keys,
             signature,
         };
+        self.times.add(revision, &change);
         assert!(
             self.changes.push_last(revision, change),
             "revision {revision} is not newer"
@@ -307,15 +315,15 @@ impl History {
 
     /// The first kept revision whose change passes, by binary search: later ones must pass too.
     pub(crate) fn first_where(&self, passes: impl Fn(Dated) -> bool) -> u64 {
-        self.first_from(self.first, passes)
+        self.first_among(self.first..self.end(), |change| passes(change.dated))
     }
 
-    fn first_from(&self, from: u64, passes: impl Fn(Dated) -> bool) -> u64 {
-        let (mut low, mut high) = (from, self.end());
+    fn first_among(&self, revisions: Range<u64>, passes: impl Fn(&Change) -> bool) -> u64 {
+        let (mut low, mut high) = (revisions.start, revisions.end);
         while low < high {
             let middle = low + (high - low) / 2;
             match self.changes.get(&middle) {
-                Some(change) if passes(change.dated) => high = middle,
+                Some(change) if passes(change) => high = middle,
                 _ => low = middle + 1,
             }
         }

@@ -13,6 +13,7 @@ use kvd_api::command::{
 };
 use kvd_api::envelope::{CommandEnvelope, SessionRef};
 use kvd_api::feature::Feature;
+use kvd_api::history::HistoryLimits;
 use kvd_api::limits::{self, LimitError, StoreLimits};
 use kvd_api::members::MemberRefusal;
 use serde::{Deserialize, Serialize};
@@ -591,6 +592,7 @@ impl Store {
         if holds_users {
             self.hold_users();
         }
+        self.lengthen_default_history();
     }
 
     fn run_machine(&mut self, custom: &Custom) -> Result<CommandResult, ApplyRefusal> {
@@ -813,7 +815,16 @@ impl Store {
     #[doc(hidden)]
     #[must_use]
     pub fn view_for_backup(&self) -> Store {
+        let mut history = self.history.clone();
+        let is_chosen = |it: &&mut History| {
+            it.limits == HistoryLimits::default() && self.has_administered_history()
+        };
+        if let Some(history) = history.as_mut().filter(is_chosen) {
+            // The backup lacks the mark of that choice, and a restore must not lengthen the history.
+            history.limits.max_age_ms -= 1;
+        }
         Store {
+            history,
             // The marks only divide a log. Without them, 0.1.2 can read the backup.
             version_8_since: None,
             version_9: None,

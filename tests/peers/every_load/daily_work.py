@@ -5,6 +5,7 @@ A figure is the processor time of three nodes and of the client, for one job.
 
 import resource
 import time
+from argparse import Namespace
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -22,12 +23,11 @@ class User:
     def __init__(self, nodes: Nodes, kvctl: Path | None) -> None:
         self.nodes, self.kvctl = nodes, kvctl
 
-    def do(self, of_kvctl: str, of_etcdctl: str, text: str = "") -> None:
+    def do(self, of_kvctl: str, of_etcdctl: str, text: str = "") -> str:
         if self.kvctl:
             flags = f"-e {','.join(PEER.values())} --ca init/ca.pem --cert init/admin.pem --key init/admin.key"
-            run(self.nodes.home, self.kvctl, f"{flags} {of_kvctl}")
-        else:
-            self.nodes.client("etcdctl", of_etcdctl, text=text)
+            return run(self.nodes.home, self.kvctl, f"{flags} {of_kvctl}")
+        return self.nodes.client("etcdctl", of_etcdctl, text=text)
 
     def push(self, keys: int, changed: int, number: int) -> None:
         """etcdctl cannot compare, so it only lists the keys, and is told which ones to write."""
@@ -76,17 +76,20 @@ def measure_all(user: User, rounds: int) -> dict[str, float]:
     return seconds | {f"{SERVICES} services for 10 s": user.measure(user.services, 1)}
 
 
-def main() -> None:
-    options = new_parser("daily_work.py", __doc__, rounds=20).parse_args()
+def compare(measure: Callable[[User, int], dict[str, float]], options: Namespace) -> None:
     seconds = {}
     for store in STORES:
         with started(store, {"kvd": options.kvd, "etcd": options.etcd}, options.work) as nodes:
             kvctl = options.kvd / "kvctl" if store == "kvd" else None
-            seconds[store] = measure_all(User(nodes, kvctl), options.rounds)
+            seconds[store] = measure(User(nodes, kvctl), options.rounds)
     print("| job | kvd, ms | etcd, ms | kvd / etcd |\n|---|---|---|---|")
     for name, ours in seconds["kvd"].items():
         theirs = seconds["etcd"][name]
         print(f"| {name} | {ours * 1000:.0f} | {theirs * 1000:.0f} | {ours / theirs:.2f} |")
+
+
+def main() -> None:
+    compare(measure_all, new_parser("daily_work.py", __doc__, rounds=20).parse_args())
 
 
 if __name__ == "__main__":

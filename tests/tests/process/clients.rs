@@ -9,6 +9,8 @@ mod lock_descendants;
 mod lock_storm;
 mod lock_terminal;
 mod locks;
+mod past;
 mod services;
 mod transactions;
+mod undo;
 mod watch_clients;

@@ -8,10 +8,10 @@ use tokio::time::interval;
 
 use super::filling::Filling;
 use super::load::Load;
-use super::progress::Progress;
 use super::store::{Connection, Connections};
 use super::tally::Round;
 use super::work::Work;
+use crate::command::progress::Progress;
 
 /// How often the progress is shown, and a signal is noticed.
 const TICK: Duration = Duration::from_millis(100);

@@ -7,9 +7,9 @@ use std::time::Instant;
 use bytes::{Bytes, BytesMut};
 use tokio::time::sleep;
 
-use super::progress::Progress;
 use super::store::{Connection, Failure};
 use super::work::{PAUSE, Work};
+use crate::command::progress::Progress;
 
 pub(super) struct Filling {
     work: Arc<Work>,

@@ -10,10 +10,10 @@ use tokio::time::sleep;
 
 use super::pace::{Pace, Schedule};
 use super::plan::Kind;
-use super::progress::Progress;
 use super::store::Connection;
 use super::tally::{Reason, Round, Slots, Tally};
 use super::work::{PAUSE, Work};
+use crate::command::progress::Progress;
 
 const NOT_SENT: &str = "not sent: the store or the number of clients cannot keep up with --rate";
 

@@ -8,7 +8,9 @@ use kvd_api::wording::counted;
 use kvd_client::client::Client;
 
 use self::difference::{Difference, Report};
+use super::conditional::{Change, count};
 use super::import::tree::Tree;
+use super::way_back;
 use crate::cli::{ApplyArgs, Global};
 use crate::command::confirm::{confirm, name_cluster};
 use crate::command::{Answer, argument, shown};
@@ -63,16 +65,23 @@ async fn apply(
         });
     }
     push::check_count(&difference, args.in_parts)?;
-    if difference.deleted() > 0 {
+    let [.., deleted] = count(&difference.changes);
+    if deleted > 0 {
         let what = format!(
             "{} below {}",
-            counted(difference.deleted(), "key"),
+            counted(deleted, "key"),
             shown(&difference.prefix)
         );
         let cluster = name_cluster(client, printer, &format!("deleting {what}")).await?;
-        confirm(&format!("Delete {what} in the cluster {cluster}?"), global)?;
+        let bytes: u64 = difference.changes.iter().map(Change::history_bytes).sum();
+        let caveat = way_back::caveat(client, async |room| Ok(bytes > room)).await?;
+        confirm(
+            &format!("{caveat}Delete {what} in the cluster {cluster}?"),
+            global,
+        )?;
     }
-    push::push(client, &mut difference, args.in_parts).await?;
+    let revisions = push::push(client, &mut difference, args.in_parts).await?;
+    way_back::tell(&revisions, global, printer);
     let report = Report {
         difference,
         is_plan: false,

@@ -1,7 +1,6 @@
 //! A change as `watch` and `history` print it.
 
 use std::ffi::OsString;
-use std::time::{Duration, UNIX_EPOCH};
 
 use kvd_api::history::{Authorship, KeyChange};
 use kvd_client::client::Watch;
@@ -11,10 +10,8 @@ use serde_json::Value;
 use crate::document::Document as _;
 use crate::document::keys::AuthoredChange;
 use crate::json::change_event;
+use crate::moment::rfc_3339;
 use crate::output::{View, record};
-
-/// The last millisecond that RFC 3339 can express.
-const UNIX_MS_MAX: u64 = 253_402_300_799_999;
 
 /// What is printed besides the key and its value.
 #[derive(Clone, Copy)]
@@ -58,11 +55,10 @@ impl Details {
 }
 
 fn author(authorship: &Authorship) -> Author {
-    let time = UNIX_EPOCH + Duration::from_millis(authorship.unix_ms.min(UNIX_MS_MAX));
     Author {
         name: authorship.author.user().to_owned(),
         kind: authorship.author.role.as_str(),
-        time: humantime::format_rfc3339_millis(time).to_string(),
+        time: rfc_3339(authorship.unix_ms),
     }
 }
 

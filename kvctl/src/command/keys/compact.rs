@@ -101,9 +101,9 @@ fn plan_limits(
     args: &CompactArgs,
     present: HistoryLimits,
 ) -> (Option<HistoryChange>, Sentence<Compaction>) {
-    let age = args
-        .max_age
-        .unwrap_or(Duration::from_millis(present.max_age_ms));
+    // The odd millisecond only marks the default.
+    let present_ms = present.max_age_ms - u64::from(present == HistoryLimits::WEEK);
+    let age = args.max_age.unwrap_or(Duration::from_millis(present_ms));
     let limits = HistoryLimits {
         max_age_ms: u64::try_from(age.as_millis()).unwrap_or(u64::MAX),
         max_bytes: args.max_bytes.unwrap_or(present.max_bytes),

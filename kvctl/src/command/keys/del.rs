@@ -2,13 +2,15 @@
 
 use bytes::Bytes;
 use kvd_api::command::{Command, KeyRange, Op, OpResult, RangeQuery, Txn};
+use kvd_api::history::CHANGE_BYTES;
 use kvd_api::protocol::Consistency;
 use kvd_api::transaction::{Condition, Step, Transaction};
 use kvd_api::wording::counted;
 use kvd_client::client::{Client, ClientError};
 
+use super::way_back;
 use crate::cli::{DelArgs, Global};
-use crate::command::confirm::{confirm, name_cluster};
+use crate::command::confirm::{asks, confirm, name_cluster};
 use crate::command::{Answer, argument};
 use crate::connect::Session;
 use crate::document::failure::ErrorKind;
@@ -31,10 +33,10 @@ pub(crate) async fn run(
         if args.dry_run {
             return dry_run(&client, &ranges, session).await;
         }
-        if args.prefix {
+        if args.prefix && asks(global) {
             confirm(&question(&client, &ranges).await?, global)?;
         }
-        remove(&client, &ranges, args.prefix, args.fence, session).await
+        remove(&client, &ranges, args.prefix, args.fence, global, session).await
     };
     let removed = removed.await;
     client.close().await;
@@ -54,13 +56,35 @@ fn ranges(mut keys: Vec<Bytes>, by_prefix: bool) -> Vec<KeyRange> {
 }
 
 async fn question(client: &Client, ranges: &[KeyRange]) -> Result<String, Fault> {
-    let keys = match count(client, ranges).await {
+    let (keys, caveat) = match count(client, ranges).await {
         // A client may have the right to delete keys that it may not count.
-        Err(ClientError::NotAuthorised { .. }) => "all keys with this prefix".to_owned(),
-        count => counted(count?, "key"),
+        Err(ClientError::NotAuthorised { .. }) => {
+            ("all keys with this prefix".to_owned(), String::new())
+        }
+        count => (counted(count?, "key"), caveat(client, ranges).await?),
     };
     let cluster = client.connect().await?.cluster_name;
-    Ok(format!("Remove {keys} from cluster {cluster}?"))
+    Ok(format!("{caveat}Remove {keys} from cluster {cluster}?"))
+}
+
+async fn caveat(client: &Client, ranges: &[KeyRange]) -> Result<String, ClientError> {
+    let exceeds = async |room| {
+        let mut bytes = 0;
+        for range in ranges {
+            let query = RangeQuery::new(range.clone());
+            let mut pages = client.pages(query, Consistency::Linearizable, None);
+            while bytes <= room
+                && let Some(page) = pages.next().await?
+            {
+                let items = page.result.items.iter();
+                bytes += items
+                    .map(|item| CHANGE_BYTES + (item.key.len() + item.value.len()) as u64)
+                    .sum::<u64>();
+            }
+        }
+        Ok(bytes > room)
+    };
+    way_back::caveat(client, exceeds).await
 }
 
 async fn count(client: &Client, ranges: &[KeyRange]) -> Result<u64, ClientError> {
@@ -83,6 +107,8 @@ async fn dry_run(client: &Client, ranges: &[KeyRange], session: &Session) -> Res
         counted(count, "key")
     );
     let cluster = name_cluster(client, &session.printer, &what).await?;
+    let caveat = caveat(client, ranges).await?;
+    caveat.lines().for_each(|line| session.printer.note(line));
     Ok(Answer::done(Sentence {
         text: count.to_string(),
         facts: WouldDelete {
@@ -98,6 +124,7 @@ async fn remove(
     ranges: &[KeyRange],
     by_prefix: bool,
     fence: Option<u64>,
+    global: &Global,
     session: &Session,
 ) -> Result<Answer, Fault> {
     let what = match (by_prefix, ranges.len()) {
@@ -106,6 +133,7 @@ async fn remove(
     };
     let cluster = name_cluster(client, &session.printer, &what).await?;
     let (mut count, mut revision) = (0, 0);
+    let mut deletions = Vec::new();
     for ranges in ranges.chunks(RANGES_PER_WRITE) {
         let result = client.write(removal(ranges, fence)).await;
         let result = result.map_err(|error| after_removals(error.into(), count))?;
@@ -118,8 +146,11 @@ async fn remove(
                 .with_known(format!("{} removed", counted(count, "key"))));
         }
         revision = result.revision;
-        count += result.results.iter().map(removed).sum::<u64>();
+        let deleted: u64 = result.results.iter().map(removed).sum();
+        deletions.extend((by_prefix && deleted > 0).then_some(revision));
+        count += deleted;
     }
+    way_back::tell(&deletions, global, &session.printer);
     Ok(Answer::done(Sentence {
         text: count.to_string(),
         facts: Deleted {

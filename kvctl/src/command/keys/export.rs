@@ -1,18 +1,21 @@
 //! `kvctl export`: prints many keys, page by page as they arrive.
 
+mod backup;
 pub(crate) mod csv;
 mod envelope;
 mod leased;
 
-use std::io::{self, BufWriter, IsTerminal as _, Write};
+use std::io::{self, BufWriter, IsTerminal as _, Stdout, Write as _};
 
 use kvd_api::command::{KeyRange, KeyValue, RangeQuery};
 use kvd_api::wording::counted;
-use kvd_client::client::Client;
+use kvd_client::client::{Client, Lock};
 use serde_json::json;
 
 use self::envelope::Envelope;
 use self::leased::Leased;
+use super::conditional::too_old;
+use super::past::PastPages;
 use crate::cli::{ExportArgs, FileFormat, Format};
 use crate::command::{Answer, argument, trace_local_read};
 use crate::connect::Session;
@@ -21,7 +24,8 @@ use crate::document::files::Pair;
 use crate::escape::{escape, printable};
 use crate::fault::Fault;
 use crate::json::{self, key_value};
-use crate::output::{output_fault, record};
+use crate::moment::Moment;
+use crate::output::{Printer, output_fault, record};
 
 /// Format of the records.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -62,62 +66,127 @@ impl Layout {
     }
 }
 
-pub(crate) async fn run(args: ExportArgs, session: &Session) -> Result<Answer, Fault> {
-    let layout = Layout::chosen(session.printer.format, args.format)?;
+/// `session` is not called for a backup.
+pub(crate) async fn run(
+    args: ExportArgs,
+    session: impl FnOnce() -> Result<Session, Fault>,
+    printer: &Printer,
+) -> Result<Answer, Fault> {
+    let mut out = Output::new(Layout::chosen(printer.format, args.format)?);
     let range = args
         .prefix
         .map_or(KeyRange::All, |prefix| KeyRange::Prefix(argument(prefix)));
-    let client = session.reader(args.node.as_deref()).await?;
-    let exported = export(&client, RangeQuery::new(range), layout, session).await;
-    client.close().await;
-    let count = exported?;
-    if io::stderr().is_terminal() && !io::stdout().is_terminal() {
-        session
-            .printer
-            .note(format_args!("exported {}", counted(count, "key")));
+    if let Some(file) = &args.backup {
+        backup::export(file, &range, &mut out, printer)?;
+    } else {
+        let (session, query) = (session()?, RangeQuery::new(range));
+        let client = session.reader(args.node.as_deref()).await?;
+        let exported = match args.at {
+            Some(moment) => export_past(moment, &client, query, &mut out, &session).await,
+            None => export(&client, query, &mut out, &session).await,
+        };
+        client.close().await;
+        exported?;
     }
+    out.finish(printer)?;
     Ok(Answer::printed())
 }
 
 async fn export(
     client: &Client,
     query: RangeQuery,
-    layout: Layout,
+    out: &mut Output,
     session: &Session,
-) -> Result<u64, Fault> {
-    // Before `out`, so that it is dropped after the buffer is written.
-    let mut envelope = Envelope::default();
-    let mut out = BufWriter::new(io::stdout());
-    let mut count = 0;
+) -> Result<(), Fault> {
     let mut pages = client.pages(query, session.consistency, None);
     let mut is_first = true;
-    let mut leased = Leased::default();
     while let Some(page) = pages.next().await? {
         if std::mem::take(&mut is_first) {
             trace_local_read(&page, &session.printer);
             // The leases of all keys of this state were granted by now.
-            leased = Leased::read(client, session.consistency).await?;
-            if layout == Layout::Csv {
-                put(&mut out, csv::HEADER.as_bytes())?;
-            }
+            out.leased = Leased::read(client, session.consistency).await?;
         }
         for item in &page.result.items {
-            if leased.is_left_out(client, &item.key).await? {
-                continue;
+            if !out.leased.is_left_out(client, &item.key).await? {
+                out.add(item)?;
             }
-            if layout == Layout::Json {
-                put(&mut out, envelope.before_item())?;
-            }
-            put(&mut out, &encode(item, count, layout)?)?;
-            count += 1;
         }
     }
-    if layout == Layout::Json {
-        put(&mut out, &envelope.end())?;
+    Ok(())
+}
+
+async fn export_past(
+    moment: Moment,
+    client: &Client,
+    query: RangeQuery,
+    out: &mut Output,
+    session: &Session,
+) -> Result<(), Fault> {
+    let mut pages = PastPages::at(moment, query, client, session).await?;
+    while let Some((items, leases)) = pages.next().await? {
+        let leases = leases.ok_or_else(|| too_old("export --at"))?;
+        for (item, lease) in items.iter().zip(leases) {
+            out.add_unless_lock(item, lease)?;
+        }
     }
-    out.flush().map_err(|error| output_fault(&error))?;
-    leased.tell(&session.printer);
-    Ok(count)
+    Ok(())
+}
+
+/// The records on standard output.
+struct Output {
+    out: BufWriter<Stdout>,
+    /// After `out`, so that it is dropped after the buffer is written.
+    envelope: Envelope,
+    layout: Layout,
+    count: u64,
+    leased: Leased,
+}
+
+impl Output {
+    fn new(layout: Layout) -> Output {
+        Output {
+            out: BufWriter::new(io::stdout()),
+            envelope: Envelope::default(),
+            layout,
+            count: 0,
+            leased: Leased::default(),
+        }
+    }
+
+    fn add(&mut self, item: &KeyValue) -> Result<(), Fault> {
+        if self.layout == Layout::Csv && self.count == 0 {
+            put(&mut self.out, csv::HEADER.as_bytes())?;
+        }
+        if self.layout == Layout::Json {
+            put(&mut self.out, self.envelope.before_item())?;
+        }
+        put(&mut self.out, &encode(item, self.count, self.layout)?)?;
+        self.count += 1;
+        Ok(())
+    }
+
+    /// As [`Output::add`], for a key whose lease is known.
+    fn add_unless_lock(&mut self, item: &KeyValue, lease: u64) -> Result<(), Fault> {
+        let is_of_lock = lease != 0 && Lock::lease_named_by(&item.key) == Some(lease);
+        self.leased.keys += u64::from(lease != 0);
+        self.leased.left_out += u64::from(is_of_lock);
+        if is_of_lock { Ok(()) } else { self.add(item) }
+    }
+
+    fn finish(&mut self, printer: &Printer) -> Result<(), Fault> {
+        if self.layout == Layout::Csv && self.count == 0 {
+            put(&mut self.out, csv::HEADER.as_bytes())?;
+        }
+        if self.layout == Layout::Json {
+            put(&mut self.out, &self.envelope.end())?;
+        }
+        self.out.flush().map_err(|error| output_fault(&error))?;
+        self.leased.tell(printer);
+        if io::stderr().is_terminal() && !io::stdout().is_terminal() {
+            printer.note(format_args!("exported {}", counted(self.count, "key")));
+        }
+        Ok(())
+    }
 }
 
 /// The record of an item, which is preceded by `before` others.
@@ -163,6 +232,6 @@ fn csv_row(item: &KeyValue) -> Result<Vec<u8>, Fault> {
     })
 }
 
-fn put(out: &mut impl Write, bytes: &[u8]) -> Result<(), Fault> {
+fn put(out: &mut BufWriter<Stdout>, bytes: &[u8]) -> Result<(), Fault> {
     out.write_all(bytes).map_err(|error| output_fault(&error))
 }

@@ -8,6 +8,7 @@ use kvd_client::client::{Client, ReadAnswer};
 use kvd_client::text::documents::{Item, Key};
 use serde_json::Value;
 
+use super::past::{Leases, PastPages};
 use super::range::range;
 use crate::cli::{Format, GetArgs};
 use crate::command::{Answer, argument, read_all, shown, trace_local_read, unexpected_answer};
@@ -17,17 +18,15 @@ use crate::document::failure::ErrorKind;
 use crate::document::keys;
 use crate::escape::printable;
 use crate::fault::Fault;
-
+use crate::moment::Moment;
 use crate::output::{View, record};
-
-/// The lease of each key that was read, or 0 for none. Nodes up to release 0.1.4 do not tell it.
-type Leases = Option<Vec<u64>>;
 
 pub(crate) async fn run(args: GetArgs, session: &Session) -> Result<Answer, Fault> {
     let key = argument(args.key);
     let one = !args.prefix && args.range.is_none();
     let query = RangeQuery {
-        keys_only: args.keys,
+        // Past revisions are counted by reading the keys.
+        keys_only: args.keys || args.count,
         count_only: args.count,
         ..RangeQuery::new(range(&key, args.prefix, args.range)?)
     };
@@ -36,10 +35,17 @@ pub(crate) async fn run(args: GetArgs, session: &Session) -> Result<Answer, Faul
         session.printer.format,
         Format::Json | Format::Jsonl | Format::Fields
     );
-    let answer = match args.rev {
-        Some(revision) => read_at(session, &client, revision, query, args.limit).await,
-        None if args.meta || is_json => read_with_leases(session, &client, query, args.limit).await,
-        None => read_all(session, &client, query, args.limit)
+    let answer = match (args.rev, args.at) {
+        (Some(revision), _) => {
+            read_past(
+                PastPages::new(revision, query, &client, session),
+                args.limit,
+            )
+            .await
+        }
+        (None, Some(moment)) => read_at(moment, session, &client, query, args.limit).await,
+        _ if args.meta || is_json => read_with_leases(session, &client, query, args.limit).await,
+        _ => read_all(session, &client, query, args.limit)
             .await
             .map(|answer| (answer, None)),
     };
@@ -97,30 +103,32 @@ fn lease_at(leases: &Leases, position: usize) -> Option<u64> {
     leases.as_ref()?.get(position).copied()
 }
 
-/// Reads all pages of a past revision, up to `limit` keys.
-async fn read_at(
+/// Reads all pages of the state at a moment, up to `limit` keys.
+pub(super) async fn read_at(
+    moment: Moment,
     session: &Session,
     client: &Client,
-    revision: u64,
-    mut query: RangeQuery,
+    query: RangeQuery,
+    limit: Option<u64>,
+) -> Result<(ReadAnswer, Leases), Fault> {
+    read_past(PastPages::at(moment, query, client, session).await?, limit).await
+}
+
+async fn read_past(
+    mut pages: PastPages<'_>,
     limit: Option<u64>,
 ) -> Result<(ReadAnswer, Leases), Fault> {
     let limit = limit.map_or(usize::MAX, |limit| {
         usize::try_from(limit).unwrap_or(usize::MAX)
     });
-    // Past revisions are counted by reading the keys.
-    query.keys_only |= query.count_only;
     let mut items = Vec::new();
     let mut leases = Some(Vec::new());
-    loop {
-        let page = client.read_at_with_leases(revision, query.clone(), session.consistency);
-        let ((page, after), of_page) = page.await?;
+    while let Some((page, of_page)) = pages.next().await? {
         items.extend(page);
         append(&mut leases, of_page.as_deref());
-        if after.is_none() || items.len() >= limit {
+        if items.len() >= limit {
             break;
         }
-        query.after = after;
     }
     items.truncate(limit);
     let answer = ReadAnswer {
@@ -128,7 +136,7 @@ async fn read_at(
             count: items.len() as u64,
             items,
             more: false,
-            revision,
+            revision: pages.revision,
         },
         applied: 0,
         local: false,

@@ -1,76 +1,174 @@
-//! `kvctl history`: all kept versions of a key, the oldest first.
+//! `kvctl history`: the kept versions of a key, or the revisions below a prefix. The oldest come first.
 
-use std::ffi::OsString;
+mod revisions;
 
-use bytes::Bytes;
 use kvd_api::command::{KeyRange, RangeQuery};
 use kvd_api::protocol::Consistency;
-use kvd_client::client::Client;
+use kvd_client::client::{Client, Revision};
 use serde_json::Value;
 
+use self::revisions::{Revisions, Summary};
 use super::change::{Details, Shown};
+use super::past::{self, extent};
+use super::range::range;
 use super::watch::refused;
+use crate::cli::HistoryArgs;
 use crate::command::{Answer, argument, shown};
 use crate::connect::Session;
 use crate::document::Document as _;
 use crate::document::failure::ErrorKind;
 use crate::document::keys::History;
 use crate::fault::Fault;
-use crate::output::View;
+use crate::moment::Moment;
+use crate::output::{Printer, View};
 
-pub(crate) async fn run(key: OsString, authors: bool, session: &Session) -> Result<Answer, Fault> {
-    let key = argument(key);
-    let previous = false;
-    let client = session.client();
-    let kept = kept_changes(&client, &key, Details { previous, authors }).await;
-    client.close().await;
-    let kept = kept?;
-    if kept.is_empty() {
-        let why = format!("{} has no kept versions", shown(&key));
-        return Err(Fault::no(why)
-            .with_kind(ErrorKind::NoSuchKey {
-                key: key[..].into(),
-            })
-            .with_known("kvctl get shows the present value of a key that was not changed lately"));
+pub(crate) async fn run(args: HistoryArgs, session: &Session) -> Result<Answer, Fault> {
+    if args.key.is_empty() && !args.prefix {
+        return Err(Fault::usage("a key has at least one byte"));
     }
-    Ok(Answer::done(Kept(kept)))
+    let client = session.client();
+    let answer = list(&args, &client, &session.printer).await;
+    client.close().await;
+    answer
 }
 
-async fn kept_changes(client: &Client, key: &Bytes, details: Details) -> Result<Vec<Shown>, Fault> {
-    // Reading the key tests the right to it, also if no revision is kept.
-    let query = RangeQuery {
-        count_only: true,
-        ..RangeQuery::key(key.clone())
+async fn list(args: &HistoryArgs, client: &Client, printer: &Printer) -> Result<Answer, Fault> {
+    let key = argument(args.key.clone());
+    let window = Window::find(args, range(&key, args.prefix, None)?, client, printer).await?;
+    let complete = window.is_complete;
+    if args.prefix && !args.each {
+        let mut summaries = Vec::new();
+        window
+            .visit(args, client, |revision| {
+                summaries.push(Summary::of(revision))
+            })
+            .await?;
+        return Ok(Answer::done(Revisions {
+            summaries,
+            complete,
+        }));
+    }
+    let details = Details {
+        previous: false,
+        authors: args.authors || args.prefix,
     };
-    let newest = client
-        .read(query, Consistency::Linearizable)
-        .await?
-        .result
-        .revision;
-    let oldest = client.oldest_revision().await?;
-    let watch = client.watch(KeyRange::Key(key.clone()));
-    let mut watch = details.ask_for(watch).from_revision(oldest);
-    let mut kept = Vec::new();
-    while let Some(revision) = watch.next_until(newest).await.map_err(refused)? {
+    let mut changes = Vec::new();
+    let take = |revision: Revision| {
         let authorship = revision.authorship.as_ref();
-        kept.extend(
+        changes.extend(
             revision
                 .changes
                 .into_iter()
-                .map(|it| details.of(it, authorship)),
+                .map(|change| details.of(change, authorship)),
         );
+    };
+    window.visit(args, client, take).await?;
+    if changes.is_empty() && !is_narrowed(args) {
+        let present = if args.authors {
+            client.authored(key.clone()).await?
+        } else {
+            None
+        };
+        let (item, author) = present.ok_or_else(|| no_versions(&key))?;
+        changes.push(details.of(item.into(), Some(&author)));
     }
-    if kept.is_empty()
-        && details.authors
-        && let Some((present, author)) = client.authored(key.clone()).await?
-    {
-        kept.push(details.of(present.into(), Some(&author)));
-    }
-    Ok(kept)
+    Ok(Answer::done(Kept { changes, complete }))
 }
 
-/// The kept versions of a key.
-struct Kept(Vec<Shown>);
+/// Whether the question is another one than that for all versions of a key.
+fn is_narrowed(args: &HistoryArgs) -> bool {
+    args.prefix || args.since.is_some() || args.until.is_some() || args.author.is_some()
+}
+
+fn no_versions(key: &[u8]) -> Fault {
+    Fault::no(format!("{} has no kept versions", shown(key)))
+        .with_kind(ErrorKind::NoSuchKey { key: key.into() })
+        .with_known("kvctl get shows the present value of a key that was not changed lately")
+}
+
+/// The kept part of the question.
+struct Window {
+    range: KeyRange,
+    first: u64,
+    last: u64,
+    /// No revision of the question was dropped.
+    is_complete: bool,
+}
+
+impl Window {
+    async fn find(
+        args: &HistoryArgs,
+        range: KeyRange,
+        client: &Client,
+        printer: &Printer,
+    ) -> Result<Window, Fault> {
+        let consistency = Consistency::Linearizable;
+        // Counting the keys tests the right to them, also if no revision is kept.
+        let query = RangeQuery {
+            count_only: true,
+            ..RangeQuery::new(range.clone())
+        };
+        let newest = client.read(query, consistency).await?.result.revision;
+        let oldest = client.oldest_revision().await?;
+        let mut kept = format!("the history begins at revision {oldest}");
+        let first = match args.since {
+            None => Some(1),
+            Some(Moment::Revision(revision)) => Some(revision.max(1)),
+            Some(Moment::Time(unix_ms)) => {
+                let reach = past::reach(unix_ms, client, consistency, printer).await?;
+                kept = extent(&reach);
+                // The changes of that very millisecond belong to the answer.
+                let before = client
+                    .reach(unix_ms.saturating_sub(1), consistency)
+                    .await?
+                    .at;
+                before.or(reach.at).map(|revision| revision + 1)
+            }
+        };
+        let last = match args.until {
+            None => newest,
+            Some(moment) => past::revision_of(moment, client, consistency, printer).await?,
+        };
+        let is_complete = first.is_some_and(|first| first >= oldest);
+        if !is_complete && is_narrowed(args) {
+            printer.note(format_args!("note: earlier changes may be missing: {kept}"));
+        }
+        Ok(Window {
+            range,
+            first: first.unwrap_or(0).max(oldest),
+            last: last.min(newest),
+            is_complete,
+        })
+    }
+
+    async fn visit(
+        self,
+        args: &HistoryArgs,
+        client: &Client,
+        mut take: impl FnMut(Revision),
+    ) -> Result<(), Fault> {
+        let mut watch = client.watch(self.range).from_revision(self.first);
+        if args.authors || args.prefix || args.author.is_some() {
+            watch = watch.with_authors();
+        }
+        while let Some(revision) = watch.next_until(self.last).await.map_err(refused)? {
+            if revision.revision > self.last {
+                break;
+            }
+            let author = revision.authorship.as_ref().map(|it| it.author.user());
+            if args.author.is_none() || args.author.as_deref() == author {
+                take(revision);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Changes of single keys.
+struct Kept {
+    changes: Vec<Shown>,
+    complete: bool,
+}
 
 impl View for Kept {
     fn human(&self) -> Vec<u8> {
@@ -78,12 +176,16 @@ impl View for Kept {
     }
 
     fn plain(&self) -> Vec<u8> {
-        self.0.iter().flat_map(Shown::plain).collect()
+        self.changes.iter().flat_map(Shown::plain).collect()
     }
 
     fn json(&self) -> Value {
-        let changes = self.0.iter().map(Shown::document).collect();
-        History { changes }.to_json()
+        let changes = self.changes.iter().map(Shown::document).collect();
+        History {
+            changes,
+            complete: self.complete,
+        }
+        .to_json()
     }
 
     fn list(&self) -> Option<&'static str> {

@@ -5,7 +5,7 @@ mod tree;
 use kvd_api::command::{KeyRange, RangeQuery};
 
 use self::tree::Tree;
-use super::get::{Fields, Items};
+use super::get::{Fields, Items, read_at};
 use crate::cli::LsArgs;
 use crate::command::{Answer, argument, read_all, trace_local_read};
 use crate::connect::Session;
@@ -23,7 +23,12 @@ pub(crate) async fn run(args: LsArgs, session: &Session) -> Result<Answer, Fault
         ..RangeQuery::new(range)
     };
     let client = session.client();
-    let answer = read_all(session, &client, query, args.limit).await;
+    let answer = match args.at {
+        Some(moment) => read_at(moment, session, &client, query, args.limit)
+            .await
+            .map(|(answer, _)| answer),
+        None => read_all(session, &client, query, args.limit).await,
+    };
     client.close().await;
     let answer = answer?;
     trace_local_read(&answer, &session.printer);

@@ -154,7 +154,7 @@ impl Registration {
     }
 
     async fn new_lease(&mut self) -> Result<u64, Error> {
-        let lease = self.kv.lease_with_random_id(self.ttl).await;
+        let lease = self.kv.quiet_lease(self.ttl).await;
         if let Err(Error::Client(ClientError::NotAuthorised { .. })) = lease {
             // The refusal of a lease does not name the right that is missing.
             let key = KeyRange::Key(self.key.clone());

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use kvd_api::health::{Health, Survey, grouped};
 use kvd_api::memory::MemoryStatus;
+use kvd_api::past::Reach;
 use kvd_api::status::{NodeRole, NodeStatus, StorageState};
 use kvd_client::client::{Client, ClusterHealth, ClusterStatus, NodeReport};
 use serde_json::Value;
@@ -12,6 +13,7 @@ use serde_json::Value;
 use super::{limits, links};
 use crate::cli::StatusArgs;
 use crate::command::Answer;
+use crate::command::keys::past::extent;
 use crate::command::nodes::{check_answered, chosen};
 use crate::command::table::{columns, table};
 use crate::command::trust::Trust;
@@ -20,9 +22,11 @@ use crate::document::Document as _;
 use crate::document::cluster::{
     ClusterName, ClusterReport, ClusterSummary, MemberLink, MemberMemory, NodeState, NodeStorage,
 };
+use crate::document::past::HistoryExtent;
 use crate::escape::escape;
 use crate::fault::{Fault, MAJORITY_LOST};
 use crate::json;
+use crate::moment::rfc_3339;
 use crate::output::{View, record};
 
 pub(crate) async fn run(args: StatusArgs, session: &Session) -> Result<Answer, Fault> {
@@ -59,6 +63,7 @@ pub(crate) struct Status {
     /// The warnings about limits that differ between the members.
     unlike_limits: Vec<String>,
     links: Vec<MemberLink>,
+    history: BTreeMap<String, Reach>,
 }
 
 const COLUMNS: [&str; 10] = [
@@ -96,6 +101,7 @@ impl Status {
             survey: cluster.survey,
             cluster_status: cluster.status,
             memory: cluster.memory,
+            history: cluster.history,
         }
     }
 
@@ -113,6 +119,7 @@ impl Status {
         self.health.slow.retain(|member, _| member == name);
         self.survey.notes.retain(|note| note.member == name);
         self.memory.retain(|member, _| member == name);
+        self.history.retain(|member, _| member == name);
         self.links
             .retain(|link| link.nodes.iter().any(|member| member == name));
         Ok(self)
@@ -215,6 +222,11 @@ impl Status {
         warnings
     }
 
+    /// The history of the node that has applied most.
+    fn reach(&self) -> Option<&Reach> {
+        self.history.values().max_by_key(|reach| reach.revision)
+    }
+
     /// The lines below the table.
     fn footer(&self) -> String {
         let memory = MemberMemory::scarcest(self).map(|member| {
@@ -226,7 +238,10 @@ impl Status {
         let warnings = self.warnings().into_iter();
         let warnings = warnings.map(|it| format!("warning: {it}\n"));
         let links = links::line(&self.links, self.cluster_status.nodes.len()).into_iter();
-        links.chain(memory).chain(warnings).collect()
+        let history = self
+            .reach()
+            .map(|reach| format!("revision {}; {}\n", reach.revision, extent(reach)));
+        links.chain(history).chain(memory).chain(warnings).collect()
     }
 
     /// The status that the node reported, or an empty one with its name, id and address.
@@ -270,6 +285,11 @@ impl Status {
             links: self.links.clone(),
             warnings: self.warnings(),
             memory: MemberMemory::scarcest(self),
+            history: self.reach().map(|reach| HistoryExtent {
+                revision: reach.revision,
+                oldest: reach.oldest,
+                since: reach.since_unix_ms.map(rfc_3339),
+            }),
         }
     }
 }

@@ -64,7 +64,10 @@ ReadWithLeases   Read    8 ClusterState Driver       Read  false 1
 Settings         Status  8 Nothing      Survey       Other false 0
 HoldsUsers       Status  8 Nothing      Driver       Other false 0
 Patience         Status  8 Nothing      Driver       Other false 0
-TcpLinks         Status  8 Nothing      Survey       Other false 0";
+TcpLinks         Status  8 Nothing      Survey       Other false 0
+Reach            Status  8 ClusterState Driver       Other false 0
+Former           Read    8 ClusterState Driver       Read  false 0
+Latest           Read    8 ClusterState Driver       Read  false 0";
 
 fn write(command: &Command) -> Request {
     Request::Write {

@@ -1,7 +1,7 @@
 //! Saves backups in files, and checks existing files.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read as _, Write};
+use std::io::{self, BufRead, Read as _, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
@@ -9,7 +9,7 @@ use kvd_api::limits::StoreLimits;
 use kvd_api::protocol::Consistency;
 use kvd_store::{SnapshotReader, Store};
 
-use super::format::{BackupError, BackupScan, BackupSummary, Front};
+use super::format::{BackupError, BackupHeader, BackupScan, BackupSummary, Front};
 use crate::client::{Client, ClientError};
 use crate::durable_file::{check_keys_stay, keep_owner, sync_dir_of, target_of};
 
@@ -101,6 +101,31 @@ pub async fn save(
     })
     .await?;
     draft.finish().map(|()| summary)
+}
+
+/// Reads a backup into memory. Errors name `file`.
+#[doc(hidden)]
+pub fn read(mut input: impl BufRead, file: &Path) -> Result<(BackupHeader, Store), SaveError> {
+    let mut front = Front::default();
+    let mut snapshot = SnapshotReader::new(StoreLimits::default());
+    loop {
+        let piece = input.fill_buf().map_err(SaveError::io(file))?;
+        if piece.is_empty() {
+            break;
+        }
+        let fed = front.feed(piece, |state| snapshot.push(state));
+        fed.map_err(SaveError::damaged(file))?;
+        let bytes = piece.len();
+        input.consume(bytes);
+    }
+    let (header, begins) = front.finish().map_err(SaveError::damaged(file))?;
+    match snapshot.finish() {
+        Ok((_, store)) => Ok((header, store)),
+        Err(error) => Err(SaveError::damaged(file)(BackupError::Snapshot {
+            begins,
+            error,
+        })),
+    }
 }
 
 /// Receives a backup into memory. Errors name `file`.

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use kvd_api::health::Vitals;
 use kvd_api::memory::MemoryStatus;
-use kvd_api::protocol::{Concern, MemberAddress, Request, Response, two_lines};
+use kvd_api::past::Reach;
+use kvd_api::protocol::{Concern, Consistency, MemberAddress, Request, Response, two_lines};
 use kvd_api::settings::NodeSettings;
 use kvd_api::status::NodeStatus;
 use tokio::task::JoinSet;
@@ -258,6 +259,9 @@ pub struct Concerns {
     pub settings: BTreeMap<String, NodeSettings>,
     /// For each node, the members to which TCP carries its link. UDP carries all other links.
     pub tcp_links: BTreeMap<String, Vec<String>>,
+    /// How far back the history of each node reaches. Nodes of release 0.1.4 are missing.
+    #[doc(hidden)]
+    pub history: BTreeMap<String, Reach>,
 }
 
 impl Concerns {
@@ -289,6 +293,7 @@ pub(crate) async fn concerns(
     let mut memory = BTreeMap::new();
     let mut settings = BTreeMap::new();
     let mut tcp_links = BTreeMap::new();
+    let mut history = BTreeMap::new();
     while let Some(told) = tasks.join_next().await {
         let told = told.expect("asking a node does not panic");
         let told = told.ok().flatten().unwrap_or_default();
@@ -300,6 +305,7 @@ pub(crate) async fn concerns(
         memory.extend(told.memory);
         settings.extend(told.settings);
         tcp_links.extend(told.tcp_links);
+        history.extend(told.history);
         for (line, nodes) in told.lines {
             lines.entry(line).or_default().extend(nodes);
         }
@@ -315,6 +321,7 @@ pub(crate) async fn concerns(
         memory,
         settings,
         tcp_links,
+        history,
     }
 }
 
@@ -341,6 +348,15 @@ async fn ask_concerns(
     if let Ok(Response::Settings(told)) = ask(&mut link, Request::Settings).await {
         settings.insert(greeting.node.clone(), *told);
     }
+    let mut history = BTreeMap::new();
+    let request = Request::Reach {
+        unix_ms: 0,
+        consistency: Consistency::Local,
+        timeout_ms: 0,
+    };
+    if let Ok(Response::Reach(told)) = ask(&mut link, request).await {
+        history.insert(greeting.node.clone(), told);
+    }
     let mut tcp_links = BTreeMap::new();
     if let Ok(Response::TcpLinks(told)) = ask(&mut link, Request::TcpLinks).await {
         tcp_links.insert(greeting.node, told);
@@ -357,6 +373,7 @@ async fn ask_concerns(
         memory,
         settings,
         tcp_links,
+        history,
     })
 }
 

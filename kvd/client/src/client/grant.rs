@@ -5,8 +5,13 @@ use std::time::Duration;
 use kvd_api::protocol::Refusal;
 use tokio::time::Instant;
 
+use super::leases::milliseconds;
 use super::pause::{Pause, is_final};
 use super::{Client, ClientError};
+
+/// Above the ids that a cluster counts, and exact as numbers of JavaScript. A store that is made anew
+/// would give a counted id to somebody else, whose lease the first owner would then renew or revoke.
+const RANDOM_IDS: std::ops::Range<u64> = 1 << 52..1 << 53;
 
 /// A lease that is revoked when this is dropped.
 #[derive(Debug)]
@@ -21,19 +26,10 @@ pub(super) struct Grant {
 
 impl Grant {
     pub(super) async fn new(owner: &Client, ttl: Duration) -> Result<Grant, ClientError> {
-        Grant::with_id(owner, 0, ttl).await
-    }
-
-    /// 0 lets the cluster choose the id.
-    pub(super) async fn with_id(
-        owner: &Client,
-        id: u64,
-        ttl: Duration,
-    ) -> Result<Grant, ClientError> {
         let (client, asked) = (owner.clone(), Instant::now());
         let granting = async move {
-            let ttl_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
-            let id = client.grant_lease_as(id, ttl_ms).await?;
+            let id = rand::random_range(RANDOM_IDS);
+            let id = client.grant_lease_as(id, milliseconds(ttl)).await?;
             Ok(Grant {
                 client,
                 id,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use kvd_api::health::{Contact, Health, Survey, assess};
 use kvd_api::memory::MemoryStatus;
+use kvd_api::past::Reach;
 use kvd_api::protocol::{Request, Response};
 use kvd_api::settings::NodeSettings;
 
@@ -27,6 +28,9 @@ pub struct ClusterHealth {
     pub settings: BTreeMap<String, NodeSettings>,
     /// See [`Concerns::tcp_links`].
     pub tcp_links: BTreeMap<String, Vec<String>>,
+    /// See [`Concerns::history`].
+    #[doc(hidden)]
+    pub history: BTreeMap<String, Reach>,
 }
 
 impl ClusterHealth {
@@ -40,6 +44,7 @@ impl ClusterHealth {
             memory: BTreeMap::new(),
             settings: BTreeMap::new(),
             tcp_links: BTreeMap::new(),
+            history: BTreeMap::new(),
         }
     }
 }
@@ -119,6 +124,7 @@ impl Client {
             memory: told.memory,
             settings: told.settings,
             tcp_links: told.tcp_links,
+            history: told.history,
             ..ClusterHealth::new(status, survey)
         }
     }

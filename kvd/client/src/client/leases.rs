@@ -18,8 +18,7 @@ impl Client {
     /// # Errors
     /// As for [`Client::write`].
     pub async fn grant_lease(&self, ttl: Duration) -> Result<u64, ClientError> {
-        let ttl_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
-        self.grant_lease_as(0, ttl_ms).await
+        self.grant_lease_as(0, milliseconds(ttl)).await
     }
 
     /// Creates a lease with this id; 0 lets the cluster choose one.
@@ -87,4 +86,8 @@ impl Client {
         };
         Ok((leases, more))
     }
+}
+
+pub(super) fn milliseconds(ttl: Duration) -> u64 {
+    u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX)
 }

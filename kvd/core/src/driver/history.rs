@@ -2,7 +2,8 @@
 
 use kvd_api::command::Command;
 use kvd_api::etcd::{self, EtcdChange, HISTORY_LIMITS, RAISED_AGE_MS};
-use kvd_api::history::{HistoryChange, HistoryLimits};
+use kvd_api::history::{CHANGE_BYTES, HistoryChange, HistoryLimits};
+use kvd_api::past::Reach;
 use kvd_api::protocol::Refusal;
 use kvd_store::store::Store;
 use raft_core::{EntryId, LogIndex};
@@ -14,6 +15,7 @@ use super::space;
 use super::space::INTERNAL_ENTRY_BYTES;
 use super::space::reserve;
 use super::time::Tick;
+use crate::budget::Budget;
 use crate::tick::TICK_MS;
 
 /// Ticks between two checks of the limits.
@@ -214,4 +216,19 @@ pub(super) fn without_history(replica: &Replica) -> Option<Refusal> {
     // The client tries again.
     let detail = "the history of this cluster is about to begin".into();
     Some(Refusal::NoLeader { detail })
+}
+
+/// How far back the history reaches, with the revision of a time.
+pub(super) fn reach(unix_ms: u64, replica: &Replica) -> Reach {
+    let store = &replica.store;
+    // The limit of size drops a revision only for the changes after it, and never for its own size.
+    let room_bytes = Budget::history_after_cut(Budgets::of(replica).history_room());
+    let all_bytes = store.data_sizes().total() + store.key_count() as u64 * CHANGE_BYTES;
+    Reach {
+        revision: store.revision(),
+        oldest: store.oldest_change(),
+        since_unix_ms: store.history_since(),
+        room_bytes: (all_bytes > room_bytes).then_some(room_bytes),
+        at: store.revision_at(unix_ms),
+    }
 }

@@ -166,7 +166,7 @@ impl Budgets<'_> {
     }
 
     /// The history uses what the data leaves, unless a member needs that for its clients.
-    fn history_room(&self) -> u64 {
+    pub(super) fn history_room(&self) -> u64 {
         let (store, (budget, _)) = (&self.replica.store, self.smallest());
         let share = budget.share();
         let reserved = self.exhausted().map_or(0, |_| share.data_bytes());

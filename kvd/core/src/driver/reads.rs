@@ -18,8 +18,8 @@ use kvd_account::Charge;
 use kvd_api::cause::Limit;
 use kvd_api::command::RangeQuery;
 use kvd_api::protocol::{Consistency, Refusal, Response};
-use kvd_read::Backlog;
 use kvd_read::pages::{self, PastPage};
+use kvd_read::{Backlog, undo};
 use kvd_store::history::NotKept;
 use kvd_store::store::Store;
 use raft_core::{LogIndex, ReadId, ReadState, Storage as _};
@@ -265,6 +265,11 @@ impl Reads {
             Wanted::Past(revision, query, leases) => {
                 past(*revision, query, *leases, &read.by.charge, replica)
             }
+            Wanted::Reach(unix_ms) => Response::Reach(history::reach(*unix_ms, replica)),
+            Wanted::Former(query) => undo::former(&replica.store, who, query, &read.by.charge)
+                .map_or_else(Response::Refused, Response::Former),
+            Wanted::Latest(keys) => undo::latest(&replica.store, who, keys, &read.by.charge)
+                .map_or_else(Response::Refused, Response::Latest),
             Wanted::Leases { after, limit } => leases::list(who, *after, *limit, replica),
         };
         // A page that waits for room is read again, so its view stays until then.

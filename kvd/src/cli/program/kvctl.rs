@@ -6,7 +6,7 @@ use clap::error::ErrorKind;
 /// The commands of `kvctl` that `kvd` does not have.
 const COMMANDS: &str = "apply auth backup bench cas cert check compact context debug del edit \
     elect export get health history import incr init leader lease lock ls member node \
-    put register role schema set shell status timeline top txn user watch whoami why";
+    put register role schema set shell status timeline top txn undo user watch whoami why";
 
 /// Ends this process with a message if `word` is a command of `kvctl`.
 pub(super) fn refer(word: Option<&String>) {

@@ -5,12 +5,11 @@ use std::io::{self, BufRead as _, BufReader, Read as _};
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use kvd_api::limits::StoreLimits;
-use kvd_client::backup::{BackupError, BackupHeader, Front};
+use kvd_client::backup::{self, BackupError, BackupHeader, Front, SaveError};
 use kvd_core::peers::wire::sentences;
 use kvd_etcd_files::{Database, Error};
+use kvd_store::Store;
 use kvd_store::store::rebuild::Room;
-use kvd_store::{SnapshotReader, Store};
 
 use super::{Longest, PIECE_BYTES};
 use crate::config::{Config, FoundBudget};
@@ -51,23 +50,11 @@ pub(crate) fn read(file: &Path, memory_bytes: u64) -> Result<(Origin, Store), Fa
         }
         return read_of_etcd(reader.get_ref(), memory_bytes).map_err(etcd_failure(file));
     }
-    let mut front = Front::default();
-    let mut snapshot = SnapshotReader::new(StoreLimits::default());
-    loop {
-        let piece = reader.fill_buf().map_err(unreadable)?;
-        if piece.is_empty() {
-            break;
-        }
-        front
-            .feed(piece, |state| snapshot.push(state))
-            .map_err(damaged)?;
-        let bytes = piece.len();
-        reader.consume(bytes);
-    }
-    let (header, begins) = front.finish().map_err(damaged)?;
-    match snapshot.finish() {
-        Ok((_, store)) => Ok((Origin::of(header), store)),
-        Err(error) => Err(damaged(BackupError::Snapshot { begins, error })),
+    match backup::read(reader, file) {
+        Ok((header, store)) => Ok((Origin::of(header), store)),
+        Err(SaveError::Damaged { error, .. }) => Err(damaged(error)),
+        Err(SaveError::Io { source, .. }) => Err(unreadable(source)),
+        Err(error) => Err(Failure::new(ExitCode::DataDamaged, error)),
     }
 }
 

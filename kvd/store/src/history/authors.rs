@@ -69,13 +69,9 @@ impl Store {
     pub fn authorship(&self, revision: u64) -> Option<Authorship> {
         let history = self.history.as_ref().filter(|it| it.first <= revision)?;
         let change = history.changes.get(&revision)?;
-        let signature = change.signature.as_ref()?;
         Some(Authorship {
-            author: signature.author.clone(),
-            unix_ms: change
-                .dated
-                .log_time_ms
-                .saturating_add_signed(signature.clock_offset_ms),
+            author: change.signature.as_ref()?.author.clone(),
+            unix_ms: change.unix_ms()?,
         })
     }
 

@@ -8,6 +8,7 @@
 use std::iter::once;
 
 use kvd_api::etcd::{HISTORY_LIMITS, RAISED_AGE_MS};
+use kvd_api::history::HistoryLimits;
 use kvd_api::span::Span;
 
 use super::deletions::outlasts;
@@ -120,8 +121,33 @@ impl Store {
 
     /// The same without the compactions through etcd's API.
     pub fn has_administered_history(&self) -> bool {
-        let (limits, unasked) = (self.history_limits(), [Default::default(), HISTORY_LIMITS]);
-        self.version_9.is_some_and(|it| it.is_history_managed)
-            || !unasked.contains(&limits) && limits.max_age_ms != RAISED_AGE_MS
+        let limits = self.history_limits();
+        let is_unasked =
+            limits.is_default() || limits == HISTORY_LIMITS || limits.max_age_ms == RAISED_AGE_MS;
+        self.version_9.is_some_and(|it| it.is_history_managed) || !is_unasked
+    }
+
+    /// Gives the history the default age of command version 10, unless somebody has decided about it.
+    pub(crate) fn lengthen_default_history(&mut self) {
+        let is_due = self.has_begun_version_10() && !self.has_administered_history();
+        if let Some(history) = self
+            .history
+            .as_mut()
+            .filter(|it| is_due && it.limits.is_default())
+        {
+            history.limits = HistoryLimits::WEEK;
+        }
+    }
+
+    /// Whether the state of a revision may be read. That includes the state which the oldest change has
+    /// found, unless a client has compacted it.
+    pub fn has_state_of(&self, revision: u64) -> bool {
+        let is_cut = self.oldest_provable() < self.oldest_change();
+        let oldest = if is_cut {
+            self.oldest_change() - 1
+        } else {
+            self.oldest_revision()
+        };
+        (oldest..=self.revision).contains(&revision)
     }
 }

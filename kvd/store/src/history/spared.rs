@@ -34,7 +34,9 @@ impl History {
         if fits(held.added_bytes) {
             return Some(held);
         }
-        let last_freed = self.first_from(held.revision, |dated| fits(dated.added_bytes));
+        let last_freed = self.first_among(held.revision..self.end(), |change| {
+            fits(change.dated.added_bytes)
+        });
         Some(Spared {
             revision: last_freed + 1,
             added_bytes: self.changes.get(&last_freed)?.dated.added_bytes,

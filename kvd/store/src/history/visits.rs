@@ -247,6 +247,18 @@ impl Store {
         })
     }
 
+    /// The revision that has changed a key last, and what the key holds. The revision is 0 for an absent
+    /// key whose deletion is not kept.
+    pub fn last_change(&self, key: &[u8]) -> (u64, Option<Item<'_>>) {
+        match self.data.get(key) {
+            Some(record) => (record.mod_revision(), Some(Item::new(record))),
+            None => self
+                .changes_back(key, self.revision)
+                .next()
+                .unwrap_or_default(),
+        }
+    }
+
     /// The change of a key at a revision. `key` is the one that this revision has in the history.
     fn event<'a>(&'a self, history: &'a History, key: &'a Key, at: u64) -> Event<'a> {
         // It has the previous record or the new one. One from a snapshot may be bare.

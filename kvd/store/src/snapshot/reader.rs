@@ -494,8 +494,11 @@ impl Builder {
     }
 
     fn take_version_10(&mut self, block: Block<'_>) -> Result<(), SnapshotError> {
-        let version: Version10 = block.only()?;
+        let (version, dropped): (Version10, _) = block.only()?;
         let store = self.store(block)?;
+        if let Some(history) = &mut store.history {
+            history.times.dropped = dropped;
+        }
         let mut table = store.rights.table().clone();
         table.holds_users = version.holds_users;
         store.rights = Arc::new(Rights::new(table, store.rights.changed_at()));
@@ -594,7 +597,7 @@ impl Builder {
             return Err(block.malformed());
         }
         if let Some(history) = &mut self.store(block)?.history {
-            history.count_dropped();
+            history.finish_reading();
         }
         Ok(())
     }

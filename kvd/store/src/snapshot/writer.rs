@@ -378,7 +378,12 @@ impl Iterator for SnapshotWriter {
                 }
                 Next::Version10 => {
                     self.next = Next::Authors(0);
-                    (BlockKind::Version10, single(self.store.version_10.as_ref()))
+                    let dropped = self.store.history.as_ref().and_then(|it| it.times.dropped);
+                    let version = self.store.version_10.as_ref();
+                    (
+                        BlockKind::Version10,
+                        single(version.map(|it| (it, dropped))),
+                    )
                 }
                 Next::Authors(after) => {
                     let authors = self

@@ -156,6 +156,7 @@ impl Store {
         {
             version.is_history_managed |= who.role != Role::Internal;
         }
+        self.lengthen_default_history();
         self.without_results()
     }
 

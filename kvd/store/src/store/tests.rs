@@ -25,6 +25,7 @@ mod relief;
 mod replay;
 mod rights;
 mod sessions;
+mod times;
 mod users;
 
 /// Three replicas that apply the same log. They must agree after each entry.

@@ -114,6 +114,23 @@ fn registration_comes_back_in_a_new_store_and_leaves_its_leases_alone() {
 }
 
 #[test]
+fn lock_is_lost_in_a_new_store_although_another_client_has_its_counted_lease() {
+    let mut cluster = Cluster::builder().nodes(1).build();
+    let words = ["lock", "job", "--ttl", "5s", "--", "sleep", "1d"];
+    let mut holder = Background::start(cluster.kvctl_command(&words));
+    let keys = |cluster: &Cluster| cluster.kvctl_line("ls job/").ok();
+    eventually("the lock", || !keys(&cluster).is_empty());
+    let hex = keys(&cluster).trim().replace("job/", "");
+    assert!(u64::from_str_radix(&hex, 16).expect("a lease") > 1 << 40);
+    make_anew(&mut cluster, &mut holder, |cluster| {
+        for _ in 0..10 {
+            cluster.kvctl_line("lease grant --ttl 1h").ok();
+        }
+    });
+    holder.wait_for_note("lost");
+}
+
+#[test]
 fn only_the_first_run_must_start() {
     let cluster = Cluster::builder().nodes(1).build();
     let words = ["watch", "p/", "--prefix", "--batch", "--", "./show"];

@@ -1,4 +1,4 @@
-//! Runs every example in the guides to keys, watches, leases, locks and transactions twice.
+//! Runs every example in the guides to keys, watches, undoing, leases, locks and transactions twice.
 
 use std::process::Command;
 use std::time::Duration;
@@ -8,7 +8,8 @@ use kvd_tests::{
     Cluster, PATIENCE, client_options, code_blocks, http_request, open_runtime, run_command,
 };
 
-const PAGES: [&str; 4] = [
+const PAGES: [&str; 5] = [
+    "guides/undo.md",
     "guides/keys.md",
     "guides/watches.md",
     "guides/locks.md",

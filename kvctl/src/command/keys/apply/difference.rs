@@ -10,13 +10,13 @@ use kvd_api::wording::counted;
 use kvd_client::client::Client;
 use serde_json::Value;
 
+use crate::command::keys::conditional::{Change, count, too_old};
 use crate::command::shown;
 use crate::document::Document as _;
-use crate::document::failure::ErrorKind;
-use crate::document::files::{Applied, KeyDifference};
+use crate::document::files::Applied;
 use crate::exit::ExitCode;
 use crate::fault::{Fault, NOTHING_WRITTEN};
-use crate::output::{View, record};
+use crate::output::View;
 
 #[derive(Default)]
 pub(super) struct Difference {
@@ -30,13 +30,6 @@ pub(super) struct Difference {
     unchanged: u64,
     /// The keys without a lease that the files lack, and that stay.
     extra: u64,
-}
-
-/// `None` stands for an absent key.
-pub(super) struct Change {
-    pub(super) key: Bytes,
-    pub(super) old: Option<Bytes>,
-    pub(super) new: Option<Bytes>,
 }
 
 /// What `apply` prints.
@@ -67,7 +60,7 @@ impl Difference {
         let mut listed = 0;
         while let Some(page) = pages.next().await? {
             found.revision = page.result.revision;
-            let leases = pages.leases().ok_or_else(too_old)?;
+            let leases = pages.leases().ok_or_else(|| too_old("apply"))?;
             for (item, lease) in page.result.items.into_iter().zip(leases) {
                 let (key, old) = (item.key, Some(item.value));
                 let new = wanted.remove(&key);
@@ -103,25 +96,14 @@ impl Difference {
         Ok(found)
     }
 
-    pub(super) fn deleted(&self) -> u64 {
-        self.changes
-            .iter()
-            .filter(|change| change.new.is_none())
-            .count() as u64
-    }
-
     fn facts(&self, dry_run: bool) -> Applied {
-        let created = self
-            .changes
-            .iter()
-            .filter(|change| change.old.is_none())
-            .count() as u64;
+        let [created, changed, deleted] = count(&self.changes);
         Applied {
             dry_run,
             revision: self.revision,
             created,
-            changed: self.changes.len() as u64 - created - self.deleted(),
-            deleted: self.deleted(),
+            changed,
+            deleted,
             unchanged: self.unchanged,
             extra: self.extra,
             differences: None,
@@ -167,43 +149,21 @@ impl View for Report {
 
     fn plain(&self) -> Vec<u8> {
         let difference = &self.difference;
-        let mut text = Vec::new();
-        for Change { key, old, new } in difference.changes.iter().filter(|_| self.shows_values) {
-            for (sign, value) in [(b"-", old), (b"+", new)] {
-                text.extend(
-                    value
-                        .iter()
-                        .flat_map(|value| record([&sign[..], key, value])),
-                );
-            }
-        }
+        let changes = difference.changes.iter().filter(|_| self.shows_values);
+        let mut text: Vec<u8> = changes.flat_map(Change::lines).collect();
         text.extend(difference.summary(self.is_plan).into_bytes());
         text
     }
 
     fn json(&self) -> Value {
         let difference = &self.difference;
-        let differences = difference.changes.iter().map(|change| KeyDifference {
-            key: change.key[..].into(),
-            old: change.old.as_deref().map(Into::into),
-            new: change.new.as_deref().map(Into::into),
-        });
+        let differences = difference.changes.iter().map(Change::document);
         Applied {
             differences: self.shows_values.then(|| differences.collect()),
             ..difference.facts(self.is_plan)
         }
         .to_json()
     }
-}
-
-fn too_old() -> Fault {
-    Fault::new(
-        ExitCode::Refused,
-        "apply needs release 0.2.0 on all members",
-    )
-    .with_kind(ErrorKind::Unsupported)
-    .with_known(NOTHING_WRITTEN)
-    .with_help("kvctl status shows their versions")
 }
 
 fn has_lease(key: &[u8], lease: u64) -> Fault {

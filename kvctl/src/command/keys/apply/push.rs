@@ -1,14 +1,13 @@
 //! Writes a difference, on the condition that its prefix is still as it was compared.
 
-use bytes::Bytes;
-use kvd_api::cause::{Cause, Limit};
+use kvd_api::cause::Limit;
 use kvd_api::command::{CmpOp, Command};
-use kvd_api::nested::{Action, Comparison, Field, LONG_LIST_MAX, NestedTxn};
+use kvd_api::nested::{Comparison, Field, LONG_LIST_MAX, NestedTxn};
 use kvd_api::span::Span;
-use kvd_api::wording::counted;
-use kvd_client::client::{Client, ClientError};
+use kvd_client::client::Client;
 
-use super::difference::{Change, Difference};
+use super::difference::Difference;
+use crate::command::keys::conditional::{Change, after, explain, limit_of};
 use crate::command::shown;
 use crate::exit::ExitCode;
 use crate::fault::{Fault, NOTHING_WRITTEN};
@@ -27,12 +26,13 @@ pub(super) fn check_count(difference: &Difference, in_parts: bool) -> Result<(),
     Ok(())
 }
 
-/// Advances the revision of the difference to that of its last write.
+/// Advances the revision of the difference to that of its last write. Returns the revisions of all writes.
 pub(super) async fn push(
     client: &Client,
     difference: &mut Difference,
     in_parts: bool,
-) -> Result<(), Fault> {
+) -> Result<Vec<u64>, Fault> {
+    let mut revisions = Vec::new();
     let total = difference.changes.len();
     let (mut written, mut size) = (0, LONG_LIST_MAX);
     while written < total {
@@ -44,6 +44,7 @@ pub(super) async fn push(
                     difference.unleased -= u64::from(change.new.is_none());
                 }
                 difference.revision = result.revision;
+                revisions.push(result.revision);
                 written += part.len();
                 continue;
             }
@@ -55,11 +56,14 @@ pub(super) async fn push(
                 size = part.len() / 2;
                 continue;
             }
-            Err(error) => explain(error, part),
+            Err(error) if part.len() > 1 && limit_of(&error) == Some(Limit::Request) => {
+                Fault::from(error).with_own_remedy(IN_PARTS_HELP)
+            }
+            Err(error) => explain(error, part.iter()),
         };
         return Err(after(fault, written));
     }
-    Ok(())
+    Ok(revisions)
 }
 
 fn command(difference: &Difference, part: &[Change]) -> Command {
@@ -68,35 +72,13 @@ fn command(difference: &Difference, part: &[Change]) -> Command {
         op: CmpOp::Less,
         field: Field::ModRevision(difference.revision.cast_signed() + 1),
     };
-    let action = |Change { key, new, .. }: &Change| match new {
-        Some(value) => Action::Put {
-            key: key.clone(),
-            value: Some(value.clone()),
-            lease: Some(0),
-            want_previous: false,
-        },
-        None => Action::Delete {
-            span: Span::Key(key.clone()),
-            want_previous: false,
-        },
-    };
     Command::Long {
         txn: NestedTxn::new(
             vec![unchanged],
-            part.iter().map(action).collect(),
+            part.iter().map(|change| change.action(0)).collect(),
             Vec::new(),
         ),
         compared_keys: difference.unleased,
-    }
-}
-
-fn limit_of(error: &ClientError) -> Option<Limit> {
-    let ClientError::Refused(refusal) = error else {
-        return None;
-    };
-    match refusal.cause()? {
-        Cause::TooLarge(limit) => Some(limit),
-        _ => None,
     }
 }
 
@@ -111,39 +93,4 @@ fn conflict(difference: &Difference, written: usize) -> Fault {
     } else {
         fault
     }
-}
-
-/// A node does not say which key is beyond its limit.
-fn explain(error: ClientError, part: &[Change]) -> Fault {
-    let value_bytes = |change: &&Change| change.new.as_ref().map_or(0, Bytes::len);
-    let largest = match limit_of(&error) {
-        Some(Limit::Request) if part.len() > 1 => {
-            return Fault::from(error).with_own_remedy(IN_PARTS_HELP);
-        }
-        Some(Limit::Key) => part.iter().max_by_key(|change| change.key.len()),
-        Some(_) => part.iter().max_by_key(value_bytes),
-        None => None,
-    };
-    let fault = Fault::from(error);
-    match largest {
-        Some(change) => fault.with_known(format!(
-            "the limit is exceeded by the key {}",
-            shown(&change.key)
-        )),
-        None => fault,
-    }
-}
-
-fn after(fault: Fault, written: usize) -> Fault {
-    if written == 0 {
-        return fault;
-    }
-    let known = format!(
-        "earlier parts have changed {}; the same command writes the rest",
-        counted(written, "key")
-    );
-    fault
-        .among_other_writes()
-        .with_written(written as u64)
-        .with_known(known)
 }

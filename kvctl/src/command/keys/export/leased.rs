@@ -25,11 +25,11 @@ pub(super) struct Leased {
     /// The listed leases that have keys.
     leases: HashSet<u64>,
     /// The number of their keys.
-    keys: u64,
+    pub(super) keys: u64,
     /// The leases after this one are not listed yet.
     unlisted_after: Option<u64>,
     single_questions: u32,
-    left_out: u64,
+    pub(super) left_out: u64,
     misses: u32,
 }
 

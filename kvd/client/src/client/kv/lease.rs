@@ -14,9 +14,6 @@ use crate::client::keeper::Keeper;
 use crate::client::keys::checked;
 use crate::client::{Client, ClientError};
 
-/// Above the ids that a cluster counts, and exact as numbers of JavaScript.
-const RANDOM_IDS: std::ops::Range<u64> = 1 << 52..1 << 53;
-
 /// A lease that is renewed in the background, ten times in each time to live. [`Kv::lease`] creates
 /// it and has an example.
 ///
@@ -52,13 +49,12 @@ impl Kv {
     }
 
     /// A lease for keys that are put back after any loss. It is renewed only three times in each time to
-    /// live. Its id is random: a store that is made anew would give a counted one to somebody else.
+    /// live.
     #[doc(hidden)]
-    pub async fn lease_with_random_id(&self, ttl: Duration) -> Result<Lease, Error> {
-        let id = rand::random_range(RANDOM_IDS);
-        let grant = Grant::with_id(&self.client, id, within_limits(ttl)).await?;
+    pub async fn quiet_lease(&self, ttl: Duration) -> Result<Lease, Error> {
+        let grant = Grant::new(&self.client, within_limits(ttl)).await?;
+        let (id, client) = (grant.id, self.client.clone());
         let keeper = Keeper::start(grant, Duration::ZERO, pending());
-        let client = self.client.clone();
         Ok(Lease { id, client, keeper })
     }
 

@@ -1,9 +1,11 @@
 //! The one form of all requests that read.
 
 use super::awaited::Awaited;
+use bytes::Bytes;
 use kvd_api::cause::Limit;
 use kvd_api::command::{Custom, KeyRange, RangeQuery};
 use kvd_api::limits::{self, CommandLimits};
+use kvd_api::past::{FormerQuery, LATEST_KEY_BYTES_MAX};
 use kvd_api::protocol::{Consistency, ReadSource, Refusal, Request};
 
 /// The work of a search that may pass thousands of keys or leases, as bytes of an answer.
@@ -46,6 +48,12 @@ pub(crate) enum Wanted {
     View,
     /// Keys as they were at a revision.
     Past(u64, RangeQuery, KeyLeases),
+    /// How far back the history reaches, and the revision of a time in milliseconds since 1970.
+    Reach(u64),
+    /// What keys held before some revisions.
+    Former(Box<FormerQuery>),
+    /// The last change of each key, and whether its lease can be used.
+    Latest(Vec<(Bytes, u64)>),
     /// Leases with a higher id than `after`.
     Leases {
         after: u64,
@@ -149,6 +157,17 @@ impl Wanted {
             Request::HistoryLimits { timeout_ms } => {
                 (Wanted::HistoryLimits, Linearizable, timeout_ms)
             }
+            Request::Reach {
+                unix_ms,
+                consistency,
+                timeout_ms,
+            } => (Wanted::Reach(unix_ms), consistency, timeout_ms),
+            Request::Former { query, timeout_ms } => {
+                (Wanted::Former(Box::new(query)), Linearizable, timeout_ms)
+            }
+            Request::Latest { keys, timeout_ms } => {
+                (Wanted::Latest(keys), Linearizable, timeout_ms)
+            }
             _ => return None,
         })
     }
@@ -164,7 +183,10 @@ impl Wanted {
                 Some(&KeyRange::All)
             }
             Wanted::Authored(key) => Some(key),
+            Wanted::Former(query) => query.range.as_ref(),
             Wanted::Rights
+            | Wanted::Reach(_)
+            | Wanted::Latest(_)
             | Wanted::Guard
             | Wanted::Imports
             | Wanted::OwnRights
@@ -177,7 +199,7 @@ impl Wanted {
     pub(super) fn search_bytes(&self) -> usize {
         match self {
             Wanted::Past(_, query, _) if !matches!(query.range, KeyRange::Key(_)) => SEARCH_BYTES,
-            Wanted::Leases { .. } => SEARCH_BYTES,
+            Wanted::Leases { .. } | Wanted::Former(_) | Wanted::Latest(_) => SEARCH_BYTES,
             _ => 0,
         }
     }
@@ -189,6 +211,19 @@ impl Wanted {
             }
             Wanted::Authored(key) => {
                 Ok(limits::check_query(limits, &RangeQuery::new(key.clone()))?)
+            }
+            Wanted::Former(query) => {
+                let range = query.range.clone().unwrap_or(KeyRange::All);
+                Ok(limits::check_query(limits, &RangeQuery::new(range))?)
+            }
+            Wanted::Latest(keys) => {
+                let bytes: usize = keys.iter().map(|(key, _)| key.len()).sum();
+                if bytes > LATEST_KEY_BYTES_MAX {
+                    return Err(
+                        Limit::Question.too_large(bytes as u64, LATEST_KEY_BYTES_MAX as u64)
+                    );
+                }
+                Ok(())
             }
             Wanted::Reply(question) if question.command.len() > limits.value_bytes => {
                 Err(Limit::Question
@@ -211,6 +246,7 @@ impl Wanted {
             | Wanted::OwnRights
             | Wanted::Everything
             | Wanted::View
+            | Wanted::Reach(_)
             | Wanted::Leases { .. } => Ok(()),
         }
     }

@@ -7,7 +7,7 @@ use crate::store::Store;
 const OPEN_TO_ALL: &str = "Hello OpenSession Write Read Status Members Health MemberTable Ask \
     Concerns Scan ScanOn Certificate Events ReadAt Watch KeepLease Leases HistoryLimits Line \
     Vitals Survey OwnRights WatchAuthors Memory Authored Tunnel AwaitMachine LeaseLimit \
-    ReadWithLeases Settings HoldsUsers Patience TcpLinks";
+    ReadWithLeases Settings HoldsUsers Patience TcpLinks Reach Former Latest";
 const OPERATING: &str = "DiscardLog TransferLeader ChangeMembers Scrub RenewCertificate \
     FindMembers Deny Control Trust DenyList HasSeen PrepareRenewal HasMet RelayMemberChange \
     TrustOnly Allow SeenClients Callers Imports";

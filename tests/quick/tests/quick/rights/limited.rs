@@ -17,11 +17,13 @@ const STATE: [&str; 8] = [
 ];
 
 /// Commands that only read, and those that only write. `app/` stands for any prefix.
-const READS: [&str; 9] = [
+const READS: [&str; 11] = [
     "get app/k",
     "get app/ --prefix",
     "ls app/ --tree",
     "history app/k",
+    "history app/ --prefix --since 1h",
+    "export app/ --at 0s",
     "watch app/k --initial --count 1",
     "watch app/ --prefix --batch --count 1 -- true",
     "export app/",

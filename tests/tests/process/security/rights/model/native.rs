@@ -273,6 +273,24 @@ fn named(name: &str, revision: u64) -> Request {
             timeout_ms,
         },
         "HistoryLimits" => Request::HistoryLimits { timeout_ms },
+        "Reach" => Request::Reach {
+            unix_ms: 0,
+            consistency,
+            timeout_ms,
+        },
+        "Former" => Request::Former {
+            query: kvd_api::past::FormerQuery {
+                range: None,
+                first: 1,
+                last: 1,
+                from: watch.from,
+            },
+            timeout_ms,
+        },
+        "Latest" => Request::Latest {
+            keys: Vec::new(),
+            timeout_ms,
+        },
         "TransferLeader" => Request::TransferLeader {
             to: Some("nobody".to_owned()),
         },

@@ -79,8 +79,10 @@ fn needs_of(request: &str) -> Needs {
     match request {
         "Hello" | "Status" | "Members" | "Health" | "MemberTable" | "Concerns" | "Certificate"
         | "Events" | "Line" | "Vitals" | "Survey" | "OwnRights" | "Memory" | "Tunnel"
-        | "LeaseLimit" | "Settings" | "HoldsUsers" | "Patience" | "TcpLinks" => Needs::Anybody,
-        "OpenSession" | "Write" | "Leases" | "HistoryLimits" => Needs::User,
+        | "LeaseLimit" | "Settings" | "HoldsUsers" | "Patience" | "TcpLinks" | "Reach" => {
+            Needs::Anybody
+        }
+        "OpenSession" | "Write" | "Leases" | "HistoryLimits" | "Former" | "Latest" => Needs::User,
         "KeepLease" => Needs::Writer,
         "Read" | "Scan" | "ScanOn" | "ReadAt" | "Watch" | "WatchAuthors" | "Ask"
         | "AwaitMachine" | "Authored" | "ReadWithLeases" => Needs::ReaderOfAll,

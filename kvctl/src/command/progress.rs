@@ -1,4 +1,4 @@
-//! Shows on standard error how far a step of the run is.
+//! Shows on standard error how far long work is.
 
 use std::fmt::Display;
 

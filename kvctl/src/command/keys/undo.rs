@@ -1,0 +1,115 @@
+//! `kvctl undo`: gives keys their former values. See `docs/dev/design/039`.
+
+mod formers;
+mod plan;
+mod report;
+mod write;
+
+use kvd_api::protocol::Consistency;
+use kvd_client::client::Client;
+
+use self::formers::{Formers, SavedFile};
+use self::plan::Plan;
+use self::report::Report;
+use super::past::revision_of;
+use super::way_back::{self, undo_command};
+use crate::cli::{Global, UndoArgs};
+use crate::command::confirm::{asks, confirm};
+use crate::command::{Answer, argument, shown};
+use crate::connect::Session;
+use crate::exit::ExitCode;
+use crate::fault::{Fault, NOTHING_WRITTEN};
+use crate::moment::Moment;
+use crate::output::{Printer, write_stderr};
+
+pub(crate) async fn run(
+    args: UndoArgs,
+    global: &Global,
+    session: &Session,
+) -> Result<Answer, Fault> {
+    let client = session.client();
+    let answer = undo(&args, global, &client, &session.printer).await;
+    client.close().await;
+    answer
+}
+
+async fn undo(
+    args: &UndoArgs,
+    global: &Global,
+    client: &Client,
+    printer: &Printer,
+) -> Result<Answer, Fault> {
+    let greeting = client.connect().await?;
+    let file = SavedFile::of(greeting.cluster, args);
+    let formers = find_formers(args, global, &file, client, printer).await?;
+    let mut report = Report {
+        cluster: greeting.cluster_name,
+        plan: Plan::make(client, &formers.keys, formers.last).await?,
+        has_hidden_keys: formers.has_hidden_keys,
+        revisions: Vec::new(),
+        is_dry_run: args.dry_run,
+        shows_values: args.dry_run && !printer.quiet,
+    };
+    if !args.dry_run {
+        if !report.plan.steps.is_empty() {
+            if asks(global) || !printer.quiet {
+                write_stderr(&report.announcement());
+            }
+            confirm(&format!("Do this in cluster {}?", report.cluster), global)?;
+            let written = write::write(client, &mut report.plan, &formers, &file, printer);
+            report.revisions = written.await?;
+            way_back::tell(&report.revisions, global, printer);
+        }
+        file.remove(printer);
+    }
+    Ok(if !report.is_complete() {
+        Answer::no(report)
+    } else if args.dry_run {
+        Answer::done(report)
+    } else {
+        Answer::confirmed(report, printer)
+    })
+}
+
+/// The former values: those that an interrupted run has saved, or else those in the history.
+async fn find_formers(
+    args: &UndoArgs,
+    global: &Global,
+    file: &SavedFile,
+    client: &Client,
+    printer: &Printer,
+) -> Result<Formers, Fault> {
+    let saved = file.load()?;
+    let first = match (args.to, &saved) {
+        // The history may not have that time any more.
+        (Some(Moment::Time(unix_ms)), Some(saved)) if saved.unix_ms == Some(unix_ms) => {
+            Ok(saved.first)
+        }
+        (Some(moment), _) => {
+            let revision = revision_of(moment, client, Consistency::Linearizable, printer).await;
+            revision.map(|revision| revision.saturating_add(1))
+        }
+        (None, _) => Ok(args.revision.expect("clap requires a revision or --to")),
+    };
+    let Some(saved) = saved else {
+        return Formers::read(client, args, first?).await;
+    };
+    // A recovery or a new store with the same id may have gone back behind the saved revisions.
+    let is_of_this_store = saved.last <= client.newest_revision().await?;
+    if is_of_this_store && first.is_ok_and(|first| first == saved.first) {
+        printer.note(format_args!("continuing the undo that is saved in {file}"));
+        return Ok(saved);
+    }
+    let prefix = shown(&args.prefix.clone().map(argument).unwrap_or_default());
+    let to = (saved.first - 1).to_string();
+    let mut fault = Fault::new(
+        ExitCode::Refused,
+        format!("another undo was interrupted, and is saved in {file}"),
+    )
+    .with_known(NOTHING_WRITTEN);
+    if is_of_this_store {
+        let finish = undo_command(&["--prefix", &prefix, "--to", &to], global);
+        fault = fault.with_help(format!("to finish it: {finish}"));
+    }
+    Err(fault.with_help("to give it up, remove that file"))
+}
