@@ -372,9 +372,10 @@ fn kind(word: &OsStr, command: &Command) -> Kind {
     if let Some(rest) = bytes.strip_prefix(b"--") {
         let end = rest.iter().position(|byte| *byte == b'=');
         let name = std::str::from_utf8(&rest[..end.unwrap_or(rest.len())]).ok();
-        let known = command
-            .get_arguments()
-            .find(|arg| arg.get_long().is_some() && arg.get_long() == name);
+        let known = command.get_arguments().find(|arg| {
+            let names = arg.get_long_and_visible_aliases().unwrap_or_default();
+            name.is_some_and(|name| names.contains(&name))
+        });
         return match known {
             Some(arg) if end.is_none() && takes_value(arg) => Kind::OptionWithoutValue,
             Some(_) => Kind::Option,

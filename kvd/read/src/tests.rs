@@ -178,7 +178,8 @@ fn pages_of_the_past_have_each_key_once() {
             }
         }
         assert_eq!(rows, model.rows(&range, revision));
-        let dropped = model.store.oldest_revision() - 1;
+        // A cut leaves the state that the oldest change has found.
+        let dropped = model.store.oldest_revision().saturating_sub(2);
         assert!(pages::past(&model.store, dropped, &query, &charge(0)).is_err());
     });
 }

@@ -102,14 +102,14 @@ async fn find_formers(
     }
     let prefix = shown(&args.prefix.clone().map(argument).unwrap_or_default());
     let to = (saved.first - 1).to_string();
-    let mut fault = Fault::new(
-        ExitCode::Refused,
-        format!("another undo was interrupted, and is saved in {file}"),
-    )
-    .with_known(NOTHING_WRITTEN);
-    if is_of_this_store {
-        let finish = undo_command(&["--prefix", &prefix, "--to", &to], global);
-        fault = fault.with_help(format!("to finish it: {finish}"));
-    }
-    Err(fault.with_help("to give it up, remove that file"))
+    let finish = undo_command(&["--prefix", &prefix, "--to", &to], global);
+    let help = if is_of_this_store {
+        format!("remove that file to give it up, or finish it: {finish}")
+    } else {
+        "remove that file; it has revisions that this store has not reached".to_owned()
+    };
+    let what = format!("another undo was interrupted, and is saved in {file}");
+    Err(Fault::new(ExitCode::Refused, what)
+        .with_known(NOTHING_WRITTEN)
+        .with_help(help))
 }

@@ -51,11 +51,13 @@ pub(super) fn tell(revisions: &[u64], global: &Global, printer: &Printer) {
 /// same revision of another cluster is another change.
 pub(super) fn undo_command(arguments: &[&str], global: &Global) -> String {
     let path = |path: Option<&PathBuf>| path.map(|path| path.display().to_string());
+    // `--data-dir` has set the endpoints, and excludes their option.
     let options = [
         ("context", global.context.clone()),
         (
             "endpoints",
-            Some(global.endpoints.join(",")).filter(|list| !list.is_empty()),
+            Some(global.endpoints.join(","))
+                .filter(|list| !list.is_empty() && global.dirs.is_empty()),
         ),
         ("data-dir", path(global.dirs.first())),
         ("cert", path(global.cert.as_ref())),

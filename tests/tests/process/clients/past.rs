@@ -99,7 +99,7 @@ fn question_beyond_the_history_says_so() {
     }
     for line in ["get p/a --at", "export --at", "undo --prefix p/ --to"] {
         let ran = cluster.kvctl_line(&format!("{line} {first} -o json"));
-        ran.expect_error(7, "no-such-revision");
+        ran.expect_error(7, "no_such_revision");
     }
     let revision = &cluster.kvctl_line("set p/a 3 -o json").json()["revision"];
     let history = &cluster.kvctl_line("status -o json").json()["history"];

@@ -210,7 +210,7 @@ fn interrupted_undo_goes_on_from_its_file_without_the_history() {
     let line = format!("undo --prefix p/ --to {before} -o json");
     // The missing right interrupts it after some writes.
     let failure = report(as_team(&cluster, &line), 6);
-    assert!(failure["error"]["written"].as_u64() > Some(0), "{failure}");
+    assert!(failure["written"].as_u64() > Some(0), "{failure}");
     let [file] = &saved_files(&cluster)[..] else {
         panic!("no saved file");
     };
@@ -300,11 +300,12 @@ fn changes_of_etcd_clients_are_undone_through_the_data_directory() {
         "undo --prefix p/ --to {}",
         list["revisions"][0]["revision"]
     ));
-    assert!(
-        undone.stderr.contains("--data-dir data"),
-        "{}",
-        undone.stderr
-    );
     assert_eq!(kvctl("ls").ok(), "p/a\n");
     assert!(kvctl("get p/a").ok().as_bytes() == large);
+    let (_, hint) = undone
+        .stderr
+        .split_once("to take it back: ")
+        .expect("a hint");
+    home.run(hint).ok();
+    assert_eq!(kvctl("export").ok(), "p/a\twrong\np/b\twrong\n");
 }
