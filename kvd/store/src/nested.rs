@@ -47,16 +47,8 @@ impl Store {
         txn: &NestedTxn,
         compared_keys: u64,
     ) -> (CommandResult, Undo) {
-        let changes_leased = |action: &&Action| match action {
-            Action::Put { key, .. } => self.data.get(&key[..]).is_some_and(is_leased),
-            Action::Delete {
-                span: Span::Key(key),
-                ..
-            } => self.data.get(&key[..]).is_some_and(is_leased),
-            // Looking through a span would be work without a bound.
-            Action::Delete { .. } => true,
-            Action::Read { .. } | Action::Txn(_) => false,
-        };
+        let has_lease = |key: &Bytes| self.data.get(&key[..]).is_some_and(is_leased);
+        let changes_leased = |action: &&Action| may_change(action, has_lease);
         let result = match self.plan(txn, true) {
             Ok(plan)
                 if plan.compared_keys == compared_keys
@@ -179,6 +171,19 @@ impl Store {
             }
             Action::Read { .. } | Action::Delete { .. } | Action::Txn(_) => Ok(()),
         }
+    }
+}
+
+/// Whether an action may change a key that passes a test. Looking through a span would be work without a bound.
+pub(crate) fn may_change(action: &Action, passes: impl Fn(&Bytes) -> bool) -> bool {
+    match action {
+        Action::Put { key, .. }
+        | Action::Delete {
+            span: Span::Key(key),
+            ..
+        } => passes(key),
+        Action::Delete { .. } => true,
+        Action::Read { .. } | Action::Txn(_) => false,
     }
 }
 

@@ -172,6 +172,17 @@ fn dumps_of_consul_and_etcd_are_decoded() {
 }
 
 #[test]
+fn dump_without_any_value_is_refused() {
+    let bare = r#"{"key":"YQ==","create_revision":2,"mod_revision":2,"version":1}"#;
+    let full = r#"{"key":"Yg==","create_revision":3,"mod_revision":3,"value":"cmVk"}"#;
+    for content in [format!(r#"{{"kvs":[{bare}]}}"#), format!("{bare}\n{bare}")] {
+        assert_refused("a.json", content, &[], &["without values", "--keys-only"]);
+    }
+    let pairs = [("a", ""), ("b", "red")];
+    assert_read("a.json", format!("[{bare},{full}]"), &[], &pairs, "decoded");
+}
+
+#[test]
 fn dump_is_never_decoded_in_part() {
     let export = |fields| {
         format!(r#"[{{"key":"a","flags":0,"value":"cmVk"}},{{"key":"b",{fields},"value":"cmVk"}}]"#)

@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use kvd_api::auth::{Principal, PrincipalRef};
 use kvd_api::command::{CommandResult, KeyRange};
 use kvd_api::etcd::{IMPORT_SUFFIX, Import};
 use kvd_api::members::{MEMBERS_CEILING, MemberState};
-use kvd_api::nested::{Action, NestedTxn};
-use kvd_api::span::Span;
+use kvd_api::nested::NestedTxn;
 use serde::{Deserialize, Serialize};
 
+use crate::nested::may_change;
 use crate::store::Store;
 use crate::transaction::Undo;
 
@@ -57,23 +58,15 @@ impl Store {
         txn: &NestedTxn,
         spares_others: bool,
     ) -> (CommandResult, Undo) {
-        let hits_other = |action: &Action| match action {
-            Action::Put { key, .. }
-            | Action::Delete {
-                span: Span::Key(key),
-                ..
-            } => {
-                let author = self
-                    .authored(&KeyRange::Key(key.clone()))
-                    .map(|(_, it)| it.author);
-                author.map_or(self.data.get(key).is_some(), |it| {
-                    !it.name.ends_with(IMPORT_SUFFIX)
-                })
-            }
-            Action::Delete { .. } => true,
-            Action::Read { .. } | Action::Txn(_) => false,
+        let is_of_other = |key: &Bytes| {
+            let author = self
+                .authored(&KeyRange::Key(key.clone()))
+                .map(|(_, it)| it.author);
+            author.map_or(self.data.get(key).is_some(), |it| {
+                !it.name.ends_with(IMPORT_SUFFIX)
+            })
         };
-        if spares_others && txn.actions().any(hits_other) {
+        if spares_others && txn.actions().any(|action| may_change(action, is_of_other)) {
             return (
                 CommandResult {
                     succeeded: false,

@@ -156,3 +156,18 @@ fn push_beyond_one_write_needs_a_flag() {
     let refused = cluster.kvctl_line("apply a.env --prefix p/").expect_code(7);
     assert!(refused.stderr.contains("p/k0"), "{refused:?}");
 }
+
+#[test]
+#[ignore = "slow"]
+fn push_compares_a_prefix_up_to_its_limit() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let lines: String = (0..1 << 18).map(|key| format!("p/{key}\t1\n")).collect();
+    cluster
+        .kvctl_with(&["import", "-", "--batch", "128"], lines.as_bytes())
+        .ok();
+    fs::write(cluster.home().join("one.env"), "more=1\n").expect("a new file");
+    let line = "apply one.env --prefix p/ --timeout 60s";
+    cluster.kvctl_line(line).ok();
+    let refusal = cluster.kvctl_line(line).expect_code(7).stderr;
+    assert!(refusal.contains("more than 262144 keys"), "{refusal}");
+}

@@ -58,6 +58,18 @@ fn key_comes_back_is_taken_from_nobody_and_goes_with_its_command() {
 }
 
 #[test]
+fn lasting_trouble_is_told_once() {
+    let cluster = Cluster::builder().nodes(1).not_started().build();
+    let ran = cluster.kvctl_line("register web up --timeout 100ms -- sleep 3");
+    assert_eq!(
+        ran.stderr.matches("tries again").count(),
+        1,
+        "{}",
+        ran.stderr
+    );
+}
+
+#[test]
 #[ignore = "slow"]
 fn service_starts_and_runs_without_its_cluster() {
     let mut cluster = Cluster::builder().nodes(1).not_started().build();

@@ -57,6 +57,10 @@ impl From<io::Error> for InputError {
     }
 }
 
+pub(super) fn empty_json() -> InputError {
+    InputError::new("is empty, and so is not JSON")
+}
+
 /// The caller adds the line, because serde_json may have read only a part of the file.
 pub(super) fn not_json(error: &serde_json::Error) -> InputError {
     let message = error.to_string();

@@ -13,14 +13,17 @@ use self::members::{Member, Object};
 use self::records::{List, Records};
 use self::window::Window;
 use super::encoding::Input;
-use super::error::{InputError, shown};
+use super::error::{InputError, empty_json, shown};
 use super::lines::RECORD_BYTES_MAX;
 use super::options::ReadOptions;
-use super::pairs::Sink;
+use super::pairs::{Pair, Sink};
 use crate::cli::ImportFormat;
 
 /// The most members of a record. An object with more is flat, and is not kept in memory.
 const MEMBERS_MAX: usize = 1024;
+
+/// The most records without a value that may begin a dump of etcd.
+const VALUELESS_MAX: usize = 100_000;
 
 struct Reader<'a, 'b> {
     /// The format by the options or the name of the file.
@@ -31,6 +34,8 @@ struct Reader<'a, 'b> {
     records: Records<'a>,
     /// No outermost value is complete yet.
     is_first: bool,
+    /// The records so far, while none has a value. A dump of `--keys-only` would empty all its keys.
+    valueless: Option<Vec<Pair>>,
 }
 
 /// Passes the pairs of an input to the sink. The input follows `skipped` lines.
@@ -48,9 +53,10 @@ pub(super) fn read(
         sink,
         records: Records::new(options),
         is_first: true,
+        valueless: Some(Vec::new()),
     };
     if format != ImportFormat::Jsonl && reader.is_at_end()? {
-        return Err(InputError::new("is empty, and so is not JSON"));
+        return Err(empty_json());
     }
     while !reader.is_at_end()? {
         if reader.sink.report.format == ImportFormat::JsonObject && !reader.is_first {
@@ -61,7 +67,16 @@ pub(super) fn read(
         reader.outermost()?;
         reader.is_first = false;
     }
+    if reader.valueless.is_some_and(|pairs| !pairs.is_empty()) {
+        return Err(without_values());
+    }
     Ok(())
+}
+
+fn without_values() -> InputError {
+    InputError::new("is a dump of etcd without values, and would make all its keys empty").with_help(
+        "dump them without --keys-only; if they are empty, give the first record \"value\": \"\"",
+    )
 }
 
 impl Reader<'_, '_> {
@@ -131,7 +146,24 @@ impl Reader<'_, '_> {
 
     fn record(&mut self, object: &Object, list: Option<List>) -> Result<(), InputError> {
         let pair = self.records.pair(object, list, &mut self.sink.report)?;
-        self.sink.take(pair, self.window.position)
+        if let Some(pairs) = &mut self.valueless
+            && !object
+                .members
+                .iter()
+                .any(|member| member.is_named(self.options.value_name()))
+        {
+            pairs.push(pair);
+            return if pairs.len() > VALUELESS_MAX {
+                Err(without_values())
+            } else {
+                Ok(())
+            };
+        }
+        let earlier = self.valueless.take().unwrap_or_default();
+        for pair in earlier.into_iter().chain([pair]) {
+            self.sink.take(pair, self.window.position)?;
+        }
+        Ok(())
     }
 
     /// Reads the records of an array that has begun.

@@ -5,7 +5,7 @@ use std::path::Path;
 use bytes::Bytes;
 
 use super::error::InputError;
-use crate::cli::{ImportFormat, ReadingArgs, TextEncoding, Treatment};
+use crate::cli::{ImportFormat, ReadingArgs, TextEncoding, Treatment, TreeFormat};
 
 /// Options for reading a file.
 #[derive(Clone, Debug, Default)]
@@ -106,8 +106,7 @@ pub(super) fn format_by_name(file: &Path) -> Option<ImportFormat> {
         "csv" => ImportFormat::Csv,
         "json" => ImportFormat::Json,
         "jsonl" | "ndjson" => ImportFormat::Jsonl,
-        "env" => ImportFormat::Env,
-        _ if name.starts_with(".env.") => ImportFormat::Env,
+        _ if TreeFormat::of_name(Path::new(&name)) == Some(TreeFormat::Env) => ImportFormat::Env,
         _ => ImportFormat::Tsv,
     })
 }

@@ -7,7 +7,7 @@ use serde::de::{Deserializer as _, MapAccess, Visitor};
 use serde_json::Deserializer;
 use serde_json::value::RawValue;
 
-use super::super::error::{InputError, not_json};
+use super::super::error::{InputError, empty_json, not_json};
 use super::node::{LineStarts, Named, Node, Value};
 use super::{DEPTH_MAX, too_deep};
 
@@ -21,7 +21,7 @@ struct Members;
 
 pub(super) fn parse(text: &str) -> Result<Rc<Node>, InputError> {
     if text.trim().is_empty() {
-        return Err(InputError::new("is empty, and so is not JSON"));
+        return Err(empty_json());
     }
     let root =
         serde_json::from_str(text).map_err(|error| not_json(&error).at(error.line() as u64))?;
