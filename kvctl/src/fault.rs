@@ -235,7 +235,7 @@ impl From<ClientError> for Fault {
                 Fault::new(code, format!("outcome unknown: {why}"))
                     .with_known("the write may have taken effect, or may still take effect")
                     .about(&evidence)
-                    .with_help("read the key before you repeat the command; with --request-id, repeating it within a minute is safe")
+                    .with_help("read the key before you repeat the command; set and incr can be repeated safely for a minute with --request-id")
             }
             ClientError::NotAuthorised { why, evidence } => not_authorised(&why, &evidence),
             ClientError::Refused(refusal) => refused(code, &refusal),

@@ -3,6 +3,8 @@
 use std::str::FromStr;
 
 use jiff::civil::{DateTime, Time};
+use jiff::fmt::temporal::DateTimeParser;
+use jiff::tz::AmbiguousOffset::{Fold, Gap};
 use jiff::tz::TimeZone;
 use jiff::{Span, Timestamp, Zoned};
 
@@ -15,12 +17,14 @@ pub(crate) enum Moment {
     Revision(u64),
     /// In milliseconds since 1970.
     Time(u64),
+    /// Milliseconds before the present. The cluster's clock counts, because it has dated the changes.
+    Ago(u64),
 }
 
 impl Moment {
     pub(crate) fn unix_ms(self) -> Option<u64> {
         match self {
-            Moment::Revision(_) => None,
+            Moment::Revision(_) | Moment::Ago(_) => None,
             Moment::Time(unix_ms) => Some(unix_ms),
         }
     }
@@ -38,34 +42,63 @@ impl FromStr for Moment {
         if now.time_zone().is_unknown() && std::env::var_os("TZ").is_some() {
             return Err("the variable TZ names no time zone that this machine knows".to_owned());
         }
-        let time = parse_time(text.trim(), &now)?;
-        Ok(Moment::Time(time.as_millisecond().max(0).cast_unsigned()))
+        parse_time(text.trim(), &now)
     }
 }
 
-fn parse_time(text: &str, now: &Zoned) -> Result<Timestamp, String> {
-    if let Ok(time) = text.parse() {
-        return Ok(time);
+fn parse_time(text: &str, now: &Zoned) -> Result<Moment, String> {
+    let absolute = |time: Timestamp| Moment::Time(time.as_millisecond().max(0).cast_unsigned());
+    if let Ok(time) = text
+        .parse()
+        .or_else(|_| text.parse::<Zoned>().map(|time| time.timestamp()))
+    {
+        return Ok(absolute(time));
     }
-    if let Ok(time) = text.parse::<Zoned>() {
-        return Ok(time.timestamp());
-    }
-    let of_today = |format| Some(now.date().to_datetime(Time::strptime(format, text).ok()?));
-    let local = ["%H:%M", "%H:%M:%S%.f"].into_iter().find_map(of_today);
+    // `local` writes a zone or an offset after the time.
+    let zone_of = |name| DateTimeParser::new().parse_time_zone(name).ok();
+    let named = text
+        .rsplit_once(' ')
+        .and_then(|(time, name)| Some((time, zone_of(name)?)));
+    let (local, zone) = named.unwrap_or_else(|| (text, now.time_zone().clone()));
+    let today = now.with_time_zone(zone.clone()).date();
+    let of_today = |format| Some(today.to_datetime(Time::strptime(format, local).ok()?));
     // The parser of local times passes over a zone in brackets.
-    let dated = text
+    let dated = local
         .parse::<DateTime>()
         .ok()
-        .filter(|_| !text.contains('['));
-    if let Some(local) = local.or(dated) {
-        let time = now.time_zone().to_ambiguous_timestamp(local).unambiguous();
-        return time.map_err(|_| {
-            format!("clocks were changed around then; add an offset, as in {local}+01:00")
-        });
+        .filter(|_| !local.contains('['));
+    if let Some(local) = ["%H:%M", "%H:%M:%S%.f"]
+        .into_iter()
+        .find_map(of_today)
+        .or(dated)
+    {
+        let time = zone.to_ambiguous_timestamp(local);
+        if let Fold { before, after } | Gap { before, after } = time.offset() {
+            let [before, after] = [before, after].map(|offset| {
+                let time = local.to_zoned(offset.to_time_zone());
+                time.map_or_else(
+                    |error| error.to_string(),
+                    |time| time.strftime("%FT%T%:z").to_string(),
+                )
+            });
+            return Err(format!(
+                "clocks were changed around then; write {before} or {after}"
+            ));
+        }
+        return time
+            .unambiguous()
+            .map(absolute)
+            .map_err(|error| error.to_string());
     }
     let span = text.parse::<Span>().ok().filter(|_| !text.contains(':'));
-    let time = span.and_then(|span| now.checked_sub(span.abs()).ok());
-    Ok(time.ok_or(FORMS)?.timestamp())
+    let time = span
+        .and_then(|span| now.checked_sub(span.abs()).ok())
+        .ok_or(FORMS)?;
+    Ok(Moment::Ago(
+        now.timestamp()
+            .as_millisecond()
+            .abs_diff(time.timestamp().as_millisecond()),
+    ))
 }
 
 fn timestamp(unix_ms: u64) -> Timestamp {
@@ -93,7 +126,10 @@ mod tests {
     fn parsed(text: &str, now: &str) -> Result<String, String> {
         let zone = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
         let now = now.parse::<Timestamp>().unwrap().to_zoned(zone);
-        parse_time(text, &now).map(|time| time.to_string())
+        parse_time(text, &now).map(|moment| match moment {
+            Moment::Time(unix_ms) => timestamp(unix_ms).to_string(),
+            other => format!("{other:?}"),
+        })
     }
 
     #[test]
@@ -101,9 +137,11 @@ mod tests {
         for (text, expected) in [
             ("10:00", "2027-01-08T09:00:00Z"),
             ("9:05:30", "2027-01-08T08:05:30Z"),
-            ("2 hours ago", "2027-01-08T10:00:00Z"),
-            ("10m", "2027-01-08T11:50:00Z"),
-            ("1 day ago", "2027-01-07T12:00:00Z"),
+            ("2 hours ago", "Ago(7200000)"),
+            ("10m", "Ago(600000)"),
+            ("1 day ago", "Ago(86400000)"),
+            ("10:00 UTC", "2027-01-08T10:00:00Z"),
+            ("2027-01-07 10:00:00 +05:30", "2027-01-07T04:30:00Z"),
             ("2026-07-01", "2026-06-30T22:00:00Z"),
             ("2027-01-07 10:00", "2027-01-07T09:00:00Z"),
             ("2027-01-07T10:00:00.5-02:00", "2027-01-07T12:00:00.5Z"),
@@ -123,7 +161,7 @@ mod tests {
             "soon",
             "25:00",
             "25:00:00",
-            "10:00 UTC",
+            "10:00 Mars/Base",
             "01/02/2027",
             "2027-01-07T10:00[Mars/Base]",
         ];
@@ -135,7 +173,11 @@ mod tests {
             );
         }
         for now in ["2026-10-25T12:00Z", "2027-03-28T12:00Z"] {
-            assert!(parsed("2:30", now).unwrap_err().contains("offset"));
+            let refusal = parsed("2:30", now).unwrap_err();
+            assert!(
+                refusal.contains(":30:00+01:00") && refusal.contains(":30:00+02:00"),
+                "{refusal}"
+            );
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The arguments of `history` and `undo`.
 
 use std::ffi::OsString;
+use std::path::PathBuf;
 
 use clap::Args;
 
@@ -28,7 +29,7 @@ pub(crate) struct HistoryArgs {
     #[arg(long, visible_alias = "at", value_name = "WHEN")]
     pub(crate) until: Option<Moment>,
     /// Only changes that this user or client has made.
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub(crate) author: Option<String>,
     /// Print the time and the author of each change too, as --prefix always does.
     #[arg(long)]
@@ -40,7 +41,8 @@ pub(crate) struct HistoryArgs {
 #[command(
     after_help = "It shows what it will do, and asks on a terminal. It leaves a key alone if the
 key has changed since, has a lease, or needs a lease that has ended. It names
-those keys, and exits with 1. After an interruption, run it again."
+those keys, and exits with 1. A large undo prints the command that goes on after
+an interruption."
 )]
 pub(crate) struct UndoArgs {
     /// The revision whose keys get their former values; see kvctl history.
@@ -55,4 +57,7 @@ pub(crate) struct UndoArgs {
     /// Write nothing; print the difference.
     #[arg(long)]
     pub(crate) dry_run: bool,
+    /// Where a large undo keeps the former values until it ends; by default beside the contexts.
+    #[arg(long, value_name = "DIR")]
+    pub(crate) save_in: Option<PathBuf>,
 }

@@ -38,6 +38,14 @@ impl HistoryLimits {
         max_bytes: 0,
     };
 
+    /// The limit of size beside this much live data.
+    pub fn bytes_beside(self, data_bytes: u64) -> u64 {
+        match self.max_bytes {
+            0 => HISTORY_BYTES_MIN.max(data_bytes / 4),
+            bytes => bytes,
+        }
+    }
+
     /// Whether these limits are the ones with which a history begins, or [`HistoryLimits::WEEK`].
     pub fn is_default(self) -> bool {
         self == HistoryLimits::default() || self == HistoryLimits::WEEK

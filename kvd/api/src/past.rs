@@ -23,9 +23,16 @@ pub struct Reach {
     /// The time from which on no change is missing, in milliseconds since 1970. `None` while no change
     /// has a time.
     pub since_unix_ms: Option<u64>,
-    /// The history has the memory to keep a deletion of this size. It may keep a larger one. `None` if it
-    /// could keep a deletion of all keys.
-    pub room_bytes: Option<u64>,
+    /// The history has the memory to keep a deletion of this size. It may keep a larger one.
+    pub room_bytes: u64,
+    /// A revision may be dropped once the later ones have this size.
+    pub limit_bytes: u64,
+    /// A deletion of all keys would have at most this size.
+    pub all_bytes: u64,
+    /// The clock of the node, in milliseconds since 1970.
+    pub now_unix_ms: Option<u64>,
+    /// The leader's clock has stepped back, and has passed the time of the question more than once.
+    pub has_passed_twice: bool,
     /// The revision that the time of the question stands for. `None` if the history does not reach it.
     pub at: Option<u64>,
 }

@@ -21,7 +21,7 @@ impl Store {
         let first = self.number_above_all(now_us);
         self.applied = first;
         self.revision = first;
-        self.forget_history();
+        self.forget_history(Some(now_us));
         self.sessions = SessionTable::default();
         self.members = MemberTable::default();
         self.forget_etcd_members();
@@ -42,9 +42,12 @@ impl Store {
 
     /// Begins the history anew after the present revision. Revisions between the old numbers and the
     /// new ones never existed, so nobody may read them or wait for them.
-    pub(super) fn forget_history(&mut self) {
+    pub(super) fn forget_history(&mut self, now_us: Option<u64>) {
         let limits = self.history.as_ref().map(|history| history.limits);
         self.history = limits.map(|limits| History::after(self.revision, limits));
+        if let Some(history) = &mut self.history {
+            history.times.dropped = now_us.map(|now_us| (self.revision, now_us / 1_000));
+        }
     }
 
     /// A revision and log index above all numbers that the cluster has used, even after this state.

@@ -24,7 +24,7 @@ use std::ops::{Bound, Range};
 use std::sync::Arc;
 
 pub(crate) use kvd_api::history::CHANGE_BYTES;
-use kvd_api::history::{HISTORY_BYTES_MIN, HistoryLimits};
+use kvd_api::history::HistoryLimits;
 use serde::{Deserialize, Serialize};
 
 use super::data::Data;
@@ -289,7 +289,7 @@ impl History {
     /// The revision from which on the history is within its limits, if it exceeds them by an
     /// eighth: otherwise every write would need an entry in the log.
     pub(crate) fn wanted_first(&self, log_time_ms: u64, data_bytes: u64) -> Option<u64> {
-        let max_bytes = self.max_bytes(data_bytes);
+        let max_bytes = self.limits.bytes_beside(data_bytes);
         let max_age = self.limits.max_age_ms;
         let exceeds = |max: u64, size: u64| size > max.saturating_add(max / 8);
         let oldest = self.changes.get(&self.first).map(|change| change.dated)?;
@@ -301,16 +301,9 @@ impl History {
         Some(self.first_where(|dated| self.is_within_limits(dated, log_time_ms, data_bytes)))
     }
 
-    fn max_bytes(&self, data_bytes: u64) -> u64 {
-        match self.limits.max_bytes {
-            0 => HISTORY_BYTES_MIN.max(data_bytes / 4),
-            bytes => bytes,
-        }
-    }
-
     fn is_within_limits(&self, dated: Dated, log_time_ms: u64, data_bytes: u64) -> bool {
         log_time_ms.saturating_sub(dated.log_time_ms) <= self.limits.max_age_ms
-            && self.added_bytes - dated.added_bytes <= self.max_bytes(data_bytes)
+            && self.added_bytes - dated.added_bytes <= self.limits.bytes_beside(data_bytes)
     }
 
     /// The first kept revision whose change passes, by binary search: later ones must pass too.

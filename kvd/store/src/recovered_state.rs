@@ -38,7 +38,7 @@ impl Store {
         let edits = table.present().map(|(id, _)| edit(id)).collect();
         self.applied = self.number_above_all(now_us);
         self.revision = self.applied;
-        self.forget_history();
+        self.forget_history(Some(now_us));
         self.forget_etcd_members();
         self.members.apply(self.applied, &update(edits))?;
         self.agreed = None;

@@ -8,7 +8,7 @@ use kvd_api::wording::counted;
 use kvd_client::client::Client;
 
 use self::difference::{Difference, Report};
-use super::conditional::{Change, count};
+use super::conditional::count;
 use super::import::tree::Tree;
 use super::way_back;
 use crate::cli::{ApplyArgs, Global};
@@ -51,6 +51,9 @@ async fn apply(
     }
     let mut difference = Difference::read(client, prefix, wanted, args.prune).await?;
     let printer = &session.printer;
+    if difference.changes.iter().any(|change| change.old.is_some()) {
+        way_back::warn_of(client, !args.in_parts, &difference.changes).await?;
+    }
     if args.dry_run || args.check {
         let differs = args.check && !difference.changes.is_empty();
         let plan = Report {
@@ -73,15 +76,10 @@ async fn apply(
             shown(&difference.prefix)
         );
         let cluster = name_cluster(client, printer, &format!("deleting {what}")).await?;
-        let bytes: u64 = difference.changes.iter().map(Change::history_bytes).sum();
-        let caveat = way_back::caveat(client, async |room| Ok(bytes > room)).await?;
-        confirm(
-            &format!("{caveat}Delete {what} in the cluster {cluster}?"),
-            global,
-        )?;
+        confirm(&format!("Delete {what} in the cluster {cluster}?"), global)?;
     }
     let revisions = push::push(client, &mut difference, args.in_parts).await?;
-    way_back::tell(&revisions, global, printer);
+    way_back::tell(&revisions, client, global, printer).await;
     let report = Report {
         difference,
         is_plan: false,

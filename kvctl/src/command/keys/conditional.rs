@@ -86,6 +86,9 @@ pub(super) fn limit_of(error: &ClientError) -> Option<Limit> {
 
 /// A node does not say which key is beyond its limit.
 pub(super) fn explain<'a>(error: ClientError, part: impl Iterator<Item = &'a Change>) -> Fault {
+    if let ClientError::Unknown { .. } = error {
+        return Fault::from(error).with_help("a second run writes only the keys that still differ");
+    }
     let largest = match limit_of(&error) {
         Some(Limit::Key) => part.max_by_key(|change| change.key.len()),
         Some(_) => part.max_by_key(|change| change.new.as_ref().map_or(0, Bytes::len)),
@@ -101,13 +104,13 @@ pub(super) fn explain<'a>(error: ClientError, part: impl Iterator<Item = &'a Cha
     }
 }
 
-/// The error of a write, after earlier ones have changed this many keys.
-pub(super) fn after(fault: Fault, written: usize) -> Fault {
+/// The error of a write, after earlier ones have changed this many keys. `again` names the command that goes on.
+pub(super) fn after(fault: Fault, written: usize, again: &str) -> Fault {
     if written == 0 {
         return fault;
     }
     let known = format!(
-        "earlier parts have changed {}; the same command writes the rest",
+        "earlier parts have changed {}; {again}",
         counted(written, "key")
     );
     fault

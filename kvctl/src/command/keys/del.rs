@@ -33,7 +33,8 @@ pub(crate) async fn run(
         if args.dry_run {
             return dry_run(&client, &ranges, session).await;
         }
-        if args.prefix && asks(global) {
+        // Several writes may push each other out of the history, so a script hears of that too.
+        if args.prefix && (asks(global) || ranges.len() > RANGES_PER_WRITE) {
             confirm(&question(&client, &ranges).await?, global)?;
         }
         remove(&client, &ranges, args.prefix, args.fence, global, session).await
@@ -56,18 +57,20 @@ fn ranges(mut keys: Vec<Bytes>, by_prefix: bool) -> Vec<KeyRange> {
 }
 
 async fn question(client: &Client, ranges: &[KeyRange]) -> Result<String, Fault> {
-    let (keys, caveat) = match count(client, ranges).await {
+    let keys = match count(client, ranges).await {
         // A client may have the right to delete keys that it may not count.
-        Err(ClientError::NotAuthorised { .. }) => {
-            ("all keys with this prefix".to_owned(), String::new())
+        Err(ClientError::NotAuthorised { .. }) => "all keys with this prefix".to_owned(),
+        count => {
+            let count = count?;
+            warn_of_size(client, ranges).await?;
+            counted(count, "key")
         }
-        count => (counted(count?, "key"), caveat(client, ranges).await?),
     };
     let cluster = client.connect().await?.cluster_name;
-    Ok(format!("{caveat}Remove {keys} from cluster {cluster}?"))
+    Ok(format!("Remove {keys} from cluster {cluster}?"))
 }
 
-async fn caveat(client: &Client, ranges: &[KeyRange]) -> Result<String, ClientError> {
+async fn warn_of_size(client: &Client, ranges: &[KeyRange]) -> Result<(), ClientError> {
     let exceeds = async |room| {
         let mut bytes = 0;
         for range in ranges {
@@ -84,7 +87,7 @@ async fn caveat(client: &Client, ranges: &[KeyRange]) -> Result<String, ClientEr
         }
         Ok(bytes > room)
     };
-    way_back::caveat(client, exceeds).await
+    way_back::warn(client, ranges.len() <= RANGES_PER_WRITE, exceeds).await
 }
 
 async fn count(client: &Client, ranges: &[KeyRange]) -> Result<u64, ClientError> {
@@ -107,8 +110,7 @@ async fn dry_run(client: &Client, ranges: &[KeyRange], session: &Session) -> Res
         counted(count, "key")
     );
     let cluster = name_cluster(client, &session.printer, &what).await?;
-    let caveat = caveat(client, ranges).await?;
-    caveat.lines().for_each(|line| session.printer.note(line));
+    warn_of_size(client, ranges).await?;
     Ok(Answer::done(Sentence {
         text: count.to_string(),
         facts: WouldDelete {
@@ -150,7 +152,7 @@ async fn remove(
         deletions.extend((by_prefix && deleted > 0).then_some(revision));
         count += deleted;
     }
-    way_back::tell(&deletions, global, &session.printer);
+    way_back::tell(&deletions, client, global, &session.printer).await;
     Ok(Answer::done(Sentence {
         text: count.to_string(),
         facts: Deleted {

@@ -3,8 +3,8 @@
 mod revisions;
 
 use kvd_api::command::{KeyRange, RangeQuery};
-use kvd_api::protocol::Consistency;
-use kvd_client::client::{Client, Revision};
+use kvd_api::protocol::{Consistency, Refusal};
+use kvd_client::client::{Client, ClientError, Revision};
 use serde_json::Value;
 
 use self::revisions::{Revisions, Summary};
@@ -12,7 +12,7 @@ use super::change::{Details, Shown};
 use super::past::{self, extent};
 use super::range::range;
 use super::watch::refused;
-use crate::cli::HistoryArgs;
+use crate::cli::{Format, HistoryArgs};
 use crate::command::{Answer, argument, shown};
 use crate::connect::Session;
 use crate::document::Document as _;
@@ -21,6 +21,8 @@ use crate::document::keys::History;
 use crate::fault::Fault;
 use crate::moment::Moment;
 use crate::output::{Printer, View};
+
+const WAITING_LINES_MAX: usize = 1_000;
 
 pub(crate) async fn run(args: HistoryArgs, session: &Session) -> Result<Answer, Fault> {
     if args.key.is_empty() && !args.prefix {
@@ -36,43 +38,53 @@ async fn list(args: &HistoryArgs, client: &Client, printer: &Printer) -> Result<
     let key = argument(args.key.clone());
     let window = Window::find(args, range(&key, args.prefix, None)?, client, printer).await?;
     let complete = window.is_complete;
+    // Lines need not wait for the end of a long list.
+    let is_by_line = printer.is_plain() || printer.format == Format::Jsonl;
     if args.prefix && !args.each {
-        let mut summaries = Vec::new();
-        window
-            .visit(args, client, |revision| {
-                summaries.push(Summary::of(revision))
-            })
-            .await?;
-        return Ok(Answer::done(Revisions {
-            summaries,
+        let mut list = Revisions {
+            summaries: Vec::new(),
             complete,
-        }));
+        };
+        let take = |revision| {
+            if is_by_line && list.summaries.len() >= WAITING_LINES_MAX {
+                printer.print(&list)?;
+                list.summaries.clear();
+            }
+            list.summaries.push(Summary::of(revision));
+            Ok(())
+        };
+        window.visit(args, client, take).await?;
+        return Ok(Answer::done(list));
     }
     let details = Details {
         previous: false,
         authors: args.authors || args.prefix,
     };
-    let mut changes = Vec::new();
+    let mut list = Kept {
+        changes: Vec::new(),
+        complete,
+    };
     let take = |revision: Revision| {
-        let authorship = revision.authorship.as_ref();
-        changes.extend(
-            revision
-                .changes
-                .into_iter()
-                .map(|change| details.of(change, authorship)),
-        );
+        if is_by_line && list.changes.len() >= WAITING_LINES_MAX {
+            printer.print(&list)?;
+            list.changes.clear();
+        }
+        let (authorship, changes) = (revision.authorship.as_ref(), revision.changes.into_iter());
+        list.changes
+            .extend(changes.map(|change| details.of(change, authorship)));
+        Ok(())
     };
     window.visit(args, client, take).await?;
-    if changes.is_empty() && !is_narrowed(args) {
+    if list.changes.is_empty() && !is_narrowed(args) {
         let present = if args.authors {
             client.authored(key.clone()).await?
         } else {
             None
         };
         let (item, author) = present.ok_or_else(|| no_versions(&key))?;
-        changes.push(details.of(item.into(), Some(&author)));
+        list.changes.push(details.of(item.into(), Some(&author)));
     }
-    Ok(Answer::done(Kept { changes, complete }))
+    Ok(Answer::done(list))
 }
 
 /// Whether the question is another one than that for all versions of a key.
@@ -114,8 +126,8 @@ impl Window {
         let first = match args.since {
             None => Some(1),
             Some(Moment::Revision(revision)) => Some(revision.max(1)),
-            Some(Moment::Time(unix_ms)) => {
-                let reach = past::reach(unix_ms, client, consistency, printer).await?;
+            Some(time) => {
+                let (unix_ms, reach) = past::reach(time, client, consistency, printer).await?;
                 kept = extent(&reach);
                 // The changes of that very millisecond belong to the answer.
                 let before = client
@@ -129,6 +141,19 @@ impl Window {
             None => newest,
             Some(moment) => past::revision_of(moment, client, consistency, printer).await?,
         };
+        // A time without its colon is a number too. A script that polls asks for the next revision.
+        for (moment, most) in [(args.since, newest + 1), (args.until, newest)] {
+            if let Some(Moment::Revision(asked)) = moment
+                && asked > most
+            {
+                return Err(ClientError::Refused(Refusal::NoSuchRevision {
+                    asked,
+                    oldest,
+                    newest,
+                })
+                .into());
+            }
+        }
         let is_complete = first.is_some_and(|first| first >= oldest);
         if !is_complete && is_narrowed(args) {
             printer.note(format_args!("note: earlier changes may be missing: {kept}"));
@@ -145,7 +170,7 @@ impl Window {
         self,
         args: &HistoryArgs,
         client: &Client,
-        mut take: impl FnMut(Revision),
+        mut take: impl FnMut(Revision) -> Result<(), Fault>,
     ) -> Result<(), Fault> {
         let mut watch = client.watch(self.range).from_revision(self.first);
         if args.authors || args.prefix || args.author.is_some() {
@@ -157,7 +182,7 @@ impl Window {
             }
             let author = revision.authorship.as_ref().map(|it| it.author.user());
             if args.author.is_none() || args.author.as_deref() == author {
-                take(revision);
+                take(revision)?;
             }
         }
         Ok(())

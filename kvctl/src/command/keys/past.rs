@@ -1,6 +1,6 @@
 //! Finds the revision that a time stands for, and reads the keys of a past revision.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use kvd_api::command::{KeyValue, RangeQuery};
 use kvd_api::past::Reach;
@@ -9,13 +9,17 @@ use kvd_client::client::{Client, ClientError};
 
 use crate::connect::Session;
 use crate::document::failure::ErrorKind;
+use crate::duration::format_duration;
 use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::moment::{Moment, local};
-use crate::output::Printer;
+use crate::output::{Printer, write_stderr};
 
-/// How far a time may lie ahead of this machine's clock, which may differ from the leader's.
-const SKEW: Duration = Duration::from_secs(60);
+/// How far a time may lie ahead of the node's clock, which may differ from the leader's.
+const AHEAD_MS_MAX: u64 = 60_000;
+
+/// The user hears of a greater difference between the clocks of this machine and of the node.
+const SKEW_MAX: Duration = Duration::from_secs(2);
 
 pub(super) const FROM_BACKUP: &str =
     "kvctl export --backup FILE PREFIX reads older keys from a backup";
@@ -23,24 +27,41 @@ pub(super) const FROM_BACKUP: &str =
 /// The lease of each key that was read, or 0 for none. Nodes up to release 0.1.4 do not tell it.
 pub(super) type Leases = Option<Vec<u64>>;
 
-/// Asks for the revision of a time, and names it.
+/// Asks for the revision of a time, and names it. Returns that time too, by the cluster's clock.
 pub(super) async fn reach(
-    unix_ms: u64,
+    moment: Moment,
     client: &Client,
     consistency: Consistency,
     printer: &Printer,
-) -> Result<Reach, Fault> {
-    let reach = client.reach(unix_ms, consistency).await?;
-    let is_ahead = UNIX_EPOCH + Duration::from_millis(unix_ms) > SystemTime::now() + SKEW;
+) -> Result<(u64, Reach), Fault> {
+    let own_ms = || jiff::Timestamp::now().as_millisecond().cast_unsigned();
+    let mut unix_ms = moment.unix_ms().unwrap_or(0);
+    let mut reach = client.reach(unix_ms, consistency).await?;
+    let now_ms = reach.now_unix_ms.unwrap_or_else(own_ms);
+    let skew = Duration::from_secs(now_ms.abs_diff(own_ms()) / 1_000);
+    if let Moment::Ago(ago_ms) = moment {
+        unix_ms = now_ms.saturating_sub(ago_ms);
+        reach = client.reach(unix_ms, consistency).await?;
+    } else if skew >= SKEW_MAX {
+        let skew = format_duration(skew);
+        write_stderr(&format!(
+            "warning: the cluster's clock, which dates the changes, differs by {skew} from this machine's\n"
+        ));
+    }
     // At nine o'clock, the user of `--to 10:00` means yesterday.
-    if is_ahead && reach.at == Some(reach.revision) {
+    if unix_ms > now_ms + AHEAD_MS_MAX && reach.at == Some(reach.revision) {
         return Err(Fault::usage(format!("{} is in the future", local(unix_ms)))
             .with_help("give the date too, as in \"2027-01-08 10:00\""));
     }
     if let Some(revision) = reach.at {
         printer.note(format_args!("{} is revision {revision}", local(unix_ms)));
+        if reach.has_passed_twice {
+            write_stderr(
+                "warning: the leader's clock has stepped back since, so some later revisions have earlier times\n",
+            );
+        }
     }
-    Ok(reach)
+    Ok((unix_ms, reach))
 }
 
 /// The revision that a moment stands for.
@@ -50,11 +71,10 @@ pub(super) async fn revision_of(
     consistency: Consistency,
     printer: &Printer,
 ) -> Result<u64, Fault> {
-    let unix_ms = match moment {
-        Moment::Revision(revision) => return Ok(revision),
-        Moment::Time(unix_ms) => unix_ms,
-    };
-    let reach = reach(unix_ms, client, consistency, printer).await?;
+    if let Moment::Revision(revision) = moment {
+        return Ok(revision);
+    }
+    let (unix_ms, reach) = reach(moment, client, consistency, printer).await?;
     reach.at.ok_or_else(|| {
         let what = format!("the history does not reach back to {}", local(unix_ms));
         Fault::new(ExitCode::Refused, what)

@@ -14,9 +14,10 @@ use self::report::Report;
 use super::past::revision_of;
 use super::way_back::{self, undo_command};
 use crate::cli::{Global, UndoArgs};
+use crate::command::Answer;
 use crate::command::confirm::{asks, confirm};
-use crate::command::{Answer, argument, shown};
 use crate::connect::Session;
+use crate::document::past::Obstacle;
 use crate::exit::ExitCode;
 use crate::fault::{Fault, NOTHING_WRITTEN};
 use crate::moment::Moment;
@@ -41,10 +42,19 @@ async fn undo(
 ) -> Result<Answer, Fault> {
     let greeting = client.connect().await?;
     let file = SavedFile::of(greeting.cluster, args);
+    let is_resumed = file.exists();
     let formers = find_formers(args, global, &file, client, printer).await?;
+    let mut plan = Plan::make(client, &formers.keys, formers.last).await?;
+    if is_resumed && args.to.is_some() {
+        let later = formers.other_keys_changed_since(client, args).await?;
+        plan.left
+            .extend(later.into_iter().map(|key| (key, Obstacle::ChangedSince)));
+    }
+    let changes = plan.steps.iter().map(|step| &step.change);
+    way_back::warn_of(client, write::may_be_one(&plan.steps), changes).await?;
     let mut report = Report {
         cluster: greeting.cluster_name,
-        plan: Plan::make(client, &formers.keys, formers.last).await?,
+        plan,
         has_hidden_keys: formers.has_hidden_keys,
         revisions: Vec::new(),
         is_dry_run: args.dry_run,
@@ -56,9 +66,10 @@ async fn undo(
                 write_stderr(&report.announcement());
             }
             confirm(&format!("Do this in cluster {}?", report.cluster), global)?;
-            let written = write::write(client, &mut report.plan, &formers, &file, printer);
+            let again = command_again(args, formers.first, global);
+            let written = write::write(client, &mut report.plan, &formers, &file, &again, printer);
             report.revisions = written.await?;
-            way_back::tell(&report.revisions, global, printer);
+            way_back::tell(&report.revisions, client, global, printer).await;
         }
         file.remove(printer);
     }
@@ -100,9 +111,7 @@ async fn find_formers(
         printer.note(format_args!("continuing the undo that is saved in {file}"));
         return Ok(saved);
     }
-    let prefix = shown(&args.prefix.clone().map(argument).unwrap_or_default());
-    let to = (saved.first - 1).to_string();
-    let finish = undo_command(&["--prefix", &prefix, "--to", &to], global);
+    let finish = command_again(args, saved.first, global);
     let help = if is_of_this_store {
         format!("remove that file to give it up, or finish it: {finish}")
     } else {
@@ -112,4 +121,26 @@ async fn find_formers(
     Err(Fault::new(ExitCode::Refused, what)
         .with_known(NOTHING_WRITTEN)
         .with_help(help))
+}
+
+/// The command that goes on with an undo from this revision. It has no time, which may be a relative one.
+fn command_again(args: &UndoArgs, first: u64, global: &Global) -> String {
+    let mut words = match args.revision {
+        Some(revision) => vec![revision.to_string()],
+        None => vec!["--to".to_owned(), (first - 1).to_string()],
+    };
+    if let Some(prefix) = &args.prefix {
+        // Escapes would name another prefix.
+        let Some(text) = prefix
+            .to_str()
+            .filter(|text| !text.contains(char::is_control))
+        else {
+            return format!("the same command with {}", words.join(" "));
+        };
+        words.extend(["--prefix", text].map(str::to_owned));
+    }
+    if let Some(dir) = &args.save_in {
+        words.extend(["--save-in".to_owned(), dir.display().to_string()]);
+    }
+    undo_command(words, global)
 }

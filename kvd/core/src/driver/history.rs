@@ -14,7 +14,7 @@ use super::replica::Replica;
 use super::space;
 use super::space::INTERNAL_ENTRY_BYTES;
 use super::space::reserve;
-use super::time::Tick;
+use super::time::{Tick, UnixTime};
 use crate::budget::Budget;
 use crate::tick::TICK_MS;
 
@@ -221,14 +221,16 @@ pub(super) fn without_history(replica: &Replica) -> Option<Refusal> {
 /// How far back the history reaches, with the revision of a time.
 pub(super) fn reach(unix_ms: u64, replica: &Replica) -> Reach {
     let store = &replica.store;
-    // The limit of size drops a revision only for the changes after it, and never for its own size.
-    let room_bytes = Budget::history_after_cut(Budgets::of(replica).history_room());
-    let all_bytes = store.data_sizes().total() + store.key_count() as u64 * CHANGE_BYTES;
     Reach {
         revision: store.revision(),
         oldest: store.oldest_change(),
         since_unix_ms: store.history_since(),
-        room_bytes: (all_bytes > room_bytes).then_some(room_bytes),
+        room_bytes: Budget::history_after_cut(Budgets::of(replica).history_room()),
+        // The default grows with the data, of which a deletion may leave nothing.
+        limit_bytes: store.history_limits().bytes_beside(0),
+        all_bytes: store.data_sizes().total() + store.key_count() as u64 * CHANGE_BYTES,
+        now_unix_ms: replica.time.of_day.map(|UnixTime(unix_ms)| unix_ms),
+        has_passed_twice: store.has_passed_twice(unix_ms),
         at: store.revision_at(unix_ms),
     }
 }

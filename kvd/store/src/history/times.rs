@@ -12,8 +12,8 @@ use crate::store::Store;
 pub(crate) struct Times {
     /// The time of the newest change.
     newest: u64,
-    /// The kept revisions whose next change has an earlier time, with their own times.
-    peaks: CowMap<u64, u64>,
+    /// The kept revisions whose next change has an earlier time, with both times.
+    peaks: CowMap<u64, (u64, u64)>,
     /// The newest dropped revision, with its time. In a quiet store it may stand for many days.
     /// Snapshots contain it.
     pub(crate) dropped: Option<(u64, u64)>,
@@ -31,7 +31,7 @@ impl Times {
     pub(super) fn add(&mut self, revision: u64, change: &Change) {
         let time = change.unix_ms().unwrap_or(0);
         if time < self.newest {
-            self.peaks.insert(revision - 1, self.newest);
+            self.peaks.insert(revision - 1, (self.newest, time));
         }
         self.newest = time;
     }
@@ -59,7 +59,7 @@ impl History {
     /// The first kept revision with a later time, or the next revision.
     fn first_after(&self, unix_ms: u64) -> u64 {
         let mut peaks = self.times.peaks.iter();
-        let peak = peaks.find(|(_, time)| **time > unix_ms);
+        let peak = peaks.find(|(_, (time, _))| *time > unix_ms);
         let end = peak.map_or(self.end(), |(revision, _)| *revision);
         self.first_among(self.first..end, |change| change.unix_ms() > Some(unix_ms))
     }
@@ -77,6 +77,15 @@ impl Store {
         let time = history.time_of(revision);
         let is_known = time.map_or(is_unwritten, |time| time <= unix_ms);
         is_known.then_some(revision)
+    }
+
+    /// Whether a kept change with a later time is followed by one with this time or an earlier one.
+    pub fn has_passed_twice(&self, unix_ms: u64) -> bool {
+        let mut peaks = self
+            .history
+            .iter()
+            .flat_map(|history| history.times.peaks.iter());
+        peaks.any(|(_, (peak, next))| (*next..*peak).contains(&unix_ms))
     }
 
     /// The time from which on the history has all changes.

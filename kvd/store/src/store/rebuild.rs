@@ -212,7 +212,7 @@ impl Rebuild {
         let store = &mut self.store;
         store.follow(std::mem::take(&mut self.undo), true);
         if std::mem::take(&mut self.is_partial) {
-            store.forget_history();
+            store.forget_history(None);
         }
         let room = self
             .room

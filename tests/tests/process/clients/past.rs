@@ -1,5 +1,6 @@
 //! Tests the questions about the past: `history --prefix`, `--at`, and `export --backup`.
 
+use std::collections::BTreeSet;
 use std::fs;
 
 use kvd_tests::{Cluster, eventually, run_command};
@@ -68,6 +69,14 @@ fn time_stands_for_a_revision_in_every_command() {
     assert_eq!(at("history p/a", &first).lines().count(), 1);
     assert_eq!(at("export p/", &third) + &at("ls", "1h"), "");
     cluster.kvctl_line("ls --at 2999-01-01").expect_code(2);
+    for option in ["--since", "--until"] {
+        cluster
+            .kvctl_line(&format!("history p/ --prefix {option} 1799582554"))
+            .expect_code(7);
+    }
+    cluster
+        .kvctl(&["history", "p/a", "--author", ""])
+        .expect_code(2);
 
     let in_zone = |zone: &str| {
         let mut command = cluster.kvctl_command(&["get", "p/a", "--at", &first]);
@@ -106,6 +115,27 @@ fn question_beyond_the_history_says_so() {
     assert_eq!(&history["revision"], revision);
     assert_eq!(history["oldest"], json!(revision.as_u64().unwrap() - 1));
     assert!(history["since"].as_str() > Some(&first) && history["since"] != Value::Null);
+}
+
+#[test]
+fn long_list_has_each_revision_once() {
+    let cluster = Cluster::builder().nodes(1).build();
+    let lines: String = (0..2_500).map(|key| format!("p/{key}\t1\n")).collect();
+    cluster
+        .kvctl_with(&["import", "-", "--batch", "1"], lines.as_bytes())
+        .ok();
+    for options in ["-o plain", "-o jsonl", "--each"] {
+        let list = cluster
+            .kvctl_line(&format!("history p/ --prefix {options}"))
+            .ok();
+        assert_eq!(
+            (
+                list.lines().count(),
+                list.lines().collect::<BTreeSet<_>>().len()
+            ),
+            (2_500, 2_500)
+        );
+    }
 }
 
 #[test]

@@ -5,9 +5,10 @@ mod model;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
+use std::process::Command;
 
 use kvd_tests::etcd_calls::put;
-use kvd_tests::{Cluster, EtcdHome, Ran, Terminal, etcd_client, open_runtime};
+use kvd_tests::{Cluster, EtcdHome, Ran, Terminal, etcd_client, open_runtime, run_command};
 use serde_json::{Value, json};
 
 /// A cluster in which about 30 values of 1,000 bytes fill a write.
@@ -203,8 +204,12 @@ fn interrupted_undo_goes_on_from_its_file_without_the_history() {
         .ok();
     import(&cluster, "p/a", 100, 1_000);
     import(&cluster, "p/b", 100, 1_000);
+    cluster.kvctl_line("set p/stays 1").ok();
     let before = revision(&cluster, "set p/z old");
-    let former = cluster.kvctl_line("export").ok();
+    let former = cluster
+        .kvctl_line("export")
+        .ok()
+        .replace("p/stays\t1\n", "p/new\t1\n");
     cluster.kvctl_line("del p/a p/b --prefix").ok();
     cluster.kvctl_line("set p/z wrong").ok();
     let line = format!("undo --prefix p/ --to {before} -o json");
@@ -219,7 +224,13 @@ fn interrupted_undo_goes_on_from_its_file_without_the_history() {
         0o600
     );
 
-    for line in ["del p/z", "set other 1", "compact"] {
+    for line in [
+        "del p/z",
+        "set p/new 1",
+        "set other 1",
+        "compact",
+        "del p/stays",
+    ] {
         cluster.kvctl_line(line).ok();
     }
     let other = cluster
@@ -227,7 +238,7 @@ fn interrupted_undo_goes_on_from_its_file_without_the_history() {
         .expect_code(7)
         .stderr;
     assert!(
-        other.contains(&format!("kvctl undo --prefix p/ --to {before}")),
+        other.contains(&format!("kvctl undo --to {before} --prefix p/")),
         "{other}"
     );
     let bytes = fs::read(file).unwrap();
@@ -243,10 +254,82 @@ fn interrupted_undo_goes_on_from_its_file_without_the_history() {
     let undone = report(cluster.kvctl_line(&line), 1);
     assert_eq!(
         undone["left"],
-        json!([{"key": "p/z", "reason": "changed-since"}])
+        json!(
+            ["p/z", "p/new", "p/stays"].map(|key| json!({"key": key, "reason": "changed-since"}))
+        )
     );
     assert_eq!(cluster.kvctl_line("export p/").ok() + "p/z\told\n", former);
     assert!(saved_files(&cluster).is_empty());
+}
+
+#[test]
+fn each_hint_of_a_large_undo_works_as_it_is_typed() {
+    let cluster = with_small_writes();
+    let shell = |line: &str| {
+        let words = line.replacen("kvctl", "", 1);
+        let environment = cluster.kvctl_command(&[]);
+        let mut shell = Command::new("sh");
+        shell.envs(
+            environment
+                .get_envs()
+                .filter_map(|(name, value)| Some((name, value?))),
+        );
+        shell
+            .current_dir(cluster.home())
+            .args(["-c", &format!("\"$0\" {words}")])
+            .arg(&cluster.programs.kvctl);
+        run_command(shell, b"")
+    };
+    import(&cluster, r"a\\b c/", 100, 1_000);
+    let before = revision(&cluster, "set other 1");
+    let former = cluster.kvctl_line("export").ok();
+    cluster.kvctl_line("del a --prefix").ok();
+    let line = format!(r"undo --prefix 'a\b c/' --to {before}");
+    fs::write(cluster.home().join("file"), "").unwrap();
+    let refusal = shell(&format!("{line} --save-in file/undo"))
+        .expect_code(2)
+        .stderr;
+    assert!(refusal.contains("--save-in DIR"), "{refusal}");
+
+    cluster.kvctl_line("cert issue team --prefix a --read").ok();
+    let refusal = shell(&format!("{line} --cert team.pem --key team.key"))
+        .expect_code(6)
+        .stderr;
+    assert!(saved_files(&cluster).is_empty());
+    cluster.kvctl_line("role grant team a --prefix").ok();
+    let hint = refusal.lines().find_map(|line| line.split_once("run: "));
+    shell(hint.expect("a hint").1).ok();
+    assert_eq!(cluster.kvctl_line("export").ok(), former);
+}
+
+#[test]
+fn command_in_several_revisions_warns_if_they_push_each_other_out() {
+    let cluster = with_small_writes();
+    import(&cluster, "p/", 200, 1_000);
+    cluster.kvctl_line("compact --max-bytes 100KiB").ok();
+    fs::write(cluster.home().join("one.env"), "a=1\n").unwrap();
+    let prefixes: Vec<String> = (0..200).map(|key| format!("p/{key:04}")).collect();
+    let imported = revision(&cluster, "set other 1");
+    for (line, is_too_large) in [
+        ("del p/ --prefix --dry-run".to_owned(), false),
+        (
+            format!("del {} --prefix --dry-run", prefixes.join(" ")),
+            true,
+        ),
+        (
+            "apply one.env --prefix p/ --prune --in-parts --dry-run".to_owned(),
+            true,
+        ),
+        (format!("undo {imported} --dry-run"), false),
+        (format!("del {} --prefix", prefixes.join(" ")), true),
+    ] {
+        let notes = cluster.kvctl_line(&line).expect_code(0).stderr;
+        assert_eq!(
+            notes.contains("too large for the history"),
+            is_too_large,
+            "{line}: {notes}"
+        );
+    }
 }
 
 #[test]

@@ -61,7 +61,7 @@ pub(super) async fn push(
             }
             Err(error) => explain(error, part.iter()),
         };
-        return Err(after(fault, written));
+        return Err(after(fault, written, "the same command writes the rest"));
     }
     Ok(revisions)
 }

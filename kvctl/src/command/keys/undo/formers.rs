@@ -1,16 +1,18 @@
 //! Reads the former values from the history, and keeps them in a file while an undo needs several writes.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::fs::{self, DirBuilder};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::PathBuf;
 
+use bytes::Bytes;
 use kvd_api::codec;
-use kvd_api::command::KeyRange;
+use kvd_api::command::{KeyRange, RangeQuery};
 use kvd_api::history::Position;
 use kvd_api::past::{Former, FormerQuery};
-use kvd_api::protocol::Refusal;
+use kvd_api::protocol::{Consistency, Refusal};
 use kvd_client::client::{Client, ClientError};
 use kvd_client::{contexts, durable_file};
 use serde::{Deserialize, Serialize};
@@ -52,38 +54,10 @@ impl Formers {
             // A revision of the future must be refused.
             None => client.newest_revision().await?.max(first - 1),
         };
-        let mut formers = Formers {
-            first,
-            last,
+        let formers = Formers {
             unix_ms: args.to.and_then(Moment::unix_ms),
-            has_hidden_keys: false,
-            keys: Vec::new(),
+            ..Formers::between(first, last, prefix.clone(), client).await?
         };
-        let mut next = Some(Position::at(first));
-        while let Some(from) = next {
-            let range = prefix.clone().map(KeyRange::Prefix);
-            let page = client
-                .former(FormerQuery {
-                    range,
-                    first,
-                    last,
-                    from,
-                })
-                .await
-                .map_err(refused)?;
-            formers.keys.extend(page.changes);
-            formers.has_hidden_keys |= page.has_hidden_keys;
-            next = page.next;
-        }
-        // The sort is stable, so the first change of each key stays.
-        formers.keys.sort_by(|one, other| one.key.cmp(&other.key));
-        formers.keys.dedup_by(|later, kept| {
-            let is_same = later.key == kept.key;
-            if is_same {
-                kept.is_deletion = later.is_deletion;
-            }
-            is_same
-        });
         if args.revision.is_none() || !formers.keys.is_empty() {
             return Ok(formers);
         }
@@ -97,19 +71,105 @@ impl Formers {
             None => Fault::no(what),
         })
     }
+
+    async fn between(
+        first: u64,
+        last: u64,
+        prefix: Option<Bytes>,
+        client: &Client,
+    ) -> Result<Formers, Fault> {
+        let (mut keys, mut has_hidden_keys) = (Vec::new(), false);
+        let mut next = Some(Position::at(first));
+        while let Some(from) = next {
+            let range = prefix.clone().map(KeyRange::Prefix);
+            let page = client
+                .former(FormerQuery {
+                    range,
+                    first,
+                    last,
+                    from,
+                })
+                .await
+                .map_err(refused)?;
+            keys.extend(page.changes);
+            has_hidden_keys |= page.has_hidden_keys;
+            next = page.next;
+        }
+        // The sort is stable, so the first change of each key stays.
+        keys.sort_by(|one, other| one.key.cmp(&other.key));
+        keys.dedup_by(|later, kept| {
+            let is_same = later.key == kept.key;
+            if is_same {
+                kept.is_deletion = later.is_deletion;
+            }
+            is_same
+        });
+        Ok(Formers {
+            first,
+            last,
+            unix_ms: None,
+            has_hidden_keys,
+            keys,
+        })
+    }
+
+    /// The further keys below the prefix that were changed after a first run began. The present keys show all
+    /// writes, and the history shows the deletions that it still has.
+    pub(super) async fn other_keys_changed_since(
+        &self,
+        client: &Client,
+        args: &UndoArgs,
+    ) -> Result<BTreeSet<Bytes>, Fault> {
+        let prefix = args.prefix.clone().map(argument).unwrap_or_default();
+        let first = client.oldest_revision().await?.max(self.last + 1);
+        let kept = Formers::between(
+            first,
+            client.newest_revision().await?,
+            Some(prefix.clone()),
+            client,
+        )
+        .await?;
+        let mut keys: Vec<Bytes> = kept.keys.into_iter().map(|former| former.key).collect();
+        let query = RangeQuery {
+            keys_only: true,
+            ..RangeQuery::new(KeyRange::Prefix(prefix))
+        };
+        let mut pages = client.pages(query, Consistency::Linearizable, None);
+        while let Some(page) = pages.next().await? {
+            let later = page
+                .result
+                .items
+                .into_iter()
+                .filter(|item| item.mod_revision > self.last);
+            keys.extend(later.map(|item| item.key));
+        }
+        let is_other = |key: &Bytes| {
+            self.keys
+                .binary_search_by(|former| former.key.cmp(key))
+                .is_err()
+        };
+        Ok(keys.into_iter().filter(is_other).collect())
+    }
 }
 
 fn refused(error: ClientError) -> Fault {
     match &error {
         ClientError::Refused(Refusal::NoSuchRevision { asked, oldest, .. }) if asked < oldest => {
-            Fault::from(error).with_own_remedy(FROM_BACKUP)
+            let kind = Fault::from(error.clone()).kind().clone();
+            Fault::new(
+                ExitCode::Refused,
+                format!("the changes of revision {asked} are not kept"),
+            )
+            .with_kind(kind)
+            .with_known(format!("the history begins at revision {oldest}"))
+            .with_help(FROM_BACKUP)
         }
         ClientError::Refused(refusal) if refusal.is_for_version() => too_old("undo"),
         _ => error.into(),
     }
 }
 
-/// The place of the former values, in the directory `undo` beside the contexts. There is one for each
+/// The place of the former values, by default in the directory `undo` beside the contexts. There is one for each
 /// revision, and one for all targets of a prefix: "2 hours ago" is another revision in a second run.
 pub(super) struct SavedFile(Option<PathBuf>);
 
@@ -117,7 +177,17 @@ impl SavedFile {
     pub(super) fn of(cluster: u32, args: &UndoArgs) -> SavedFile {
         let prefix = crc32fast::hash(&args.prefix.clone().map(argument).unwrap_or_default());
         let name = format!("{cluster:08x}-{prefix:08x}-{}", args.revision.unwrap_or(0));
-        SavedFile(contexts::default_file().map(|file| file.with_file_name("undo").join(name)))
+        let beside_contexts = || Some(contexts::default_file()?.with_file_name("undo"));
+        SavedFile(
+            args.save_in
+                .clone()
+                .or_else(beside_contexts)
+                .map(|dir| dir.join(name)),
+        )
+    }
+
+    pub(super) fn exists(&self) -> bool {
+        self.0.as_ref().is_some_and(|path| path.exists())
     }
 
     pub(super) fn load(&self) -> Result<Option<Formers>, Fault> {
@@ -151,7 +221,7 @@ impl SavedFile {
         save().map_err(|error| {
             Fault::usage(format!("this undo needs several writes, and cannot save the former values in {self}: {error}"))
                 .with_known(NOTHING_WRITTEN)
-                .with_help("set KVCTL_CONFIG to a file in a directory that you may write")
+                .with_help("name a directory that you may write with --save-in DIR")
         })
     }
 

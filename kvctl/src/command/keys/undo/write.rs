@@ -13,28 +13,31 @@ use super::formers::{Formers, SavedFile};
 use super::plan::{Plan, Step, lease_of};
 use crate::command::keys::conditional::{after, explain, limit_of};
 use crate::command::progress::Progress;
+use crate::exit::ExitCode;
 use crate::fault::Fault;
 use crate::output::Printer;
 
 /// Returns the revisions of the writes. The plan then has the steps that were written, and all keys that were
-/// left alone.
+/// left alone. `again` is the command that goes on after an interruption.
 pub(super) async fn write(
     client: &Client,
     plan: &mut Plan,
     formers: &Formers,
     file: &SavedFile,
+    again: &str,
     printer: &Printer,
 ) -> Result<Vec<u64>, Fault> {
     let (mut written, mut bytes_max) = (0, CLIENT_FRAME_BYTES_MAX);
     let mut revisions = Vec::new();
     let mut progress = None;
+    let is_resumed = file.exists();
     while written < plan.steps.len() {
         let part = first_part(&plan.steps[written..], bytes_max);
         let (end, total) = (written + part.len(), plan.steps.len());
         if part.len() < total && progress.is_none() {
             // These writes may push the former values out of the history.
             file.save(formers)?;
-            printer.note(format_args!("this takes several writes; if it is interrupted, run it again: {file} has the former values"));
+            printer.note(format_args!("this takes several writes, and {file} has the former values; after an interruption, run: {again}"));
             progress = Some(Progress::new("undoing".to_owned(), *printer));
         }
         if let Some(progress) = &progress {
@@ -68,9 +71,21 @@ pub(super) async fn write(
             }
             Err(error) => explain(error, part.iter().map(|step| &step.change)),
         };
-        return Err(after(fault, written));
+        if written == 0 && !is_resumed && fault.code != ExitCode::Unknown {
+            file.remove(printer);
+        }
+        return Err(after(
+            fault,
+            written,
+            &format!("to write the rest, run: {again}"),
+        ));
     }
     Ok(revisions)
+}
+
+/// Whether the steps fit into one write, unless the node has a lower limit.
+pub(super) fn may_be_one(steps: &[Step]) -> bool {
+    steps.is_empty() || first_part(steps, CLIENT_FRAME_BYTES_MAX).len() == steps.len()
 }
 
 /// About the size of a step in a request, which has its key twice.

@@ -55,6 +55,7 @@ proptest! {
             let is_known = revision == 0 || times[revision - 1] <= time;
             for store in &cluster.replicas {
                 prop_assert_eq!(store.revision_at(time), is_known.then_some(revision as u64));
+                prop_assert_eq!(store.has_passed_twice(time), times[revision..].iter().any(|it| *it <= time));
             }
         }
     }
@@ -118,4 +119,13 @@ fn chosen_age_stays_through_an_upgrade_and_a_restore() {
             restored.history_limits().max_age_ms <= max_age_ms && restored.is_history_managed()
         );
     }
+}
+
+#[test]
+fn time_after_a_restore_stands_for_the_restored_state() {
+    let restored = written_at(&[10]).replicas[0]
+        .view_for_backup()
+        .into_first_state(50_000);
+    assert_eq!(restored.revision_at(60), Some(restored.revision()));
+    assert_eq!(restored.revision_at(40), None);
 }
