@@ -57,6 +57,7 @@ mod switch;
 mod syncs;
 mod tab;
 mod timeline;
+mod undo;
 mod unit;
 mod upgrade;
 mod year;

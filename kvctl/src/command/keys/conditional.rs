@@ -129,3 +129,21 @@ pub(super) fn too_old(command: &str) -> Fault {
     .with_known(NOTHING_WRITTEN)
     .with_help("kvctl status shows their versions")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unknown_outcome_names_no_option_that_these_commands_lack() {
+        let error = ClientError::Unknown {
+            why: "no answer".to_owned(),
+            evidence: Default::default(),
+        };
+        let text = explain(error, [].iter()).render(false);
+        assert!(
+            text.contains("a second run") && !text.contains("--request-id"),
+            "{text}"
+        );
+    }
+}
