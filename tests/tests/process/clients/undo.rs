@@ -176,23 +176,25 @@ fn keys_with_an_obstacle_are_named_and_left_alone() {
 #[test]
 fn write_during_the_question_is_not_overwritten() {
     let cluster = Cluster::builder().nodes(1).build();
-    cluster.kvctl_line("set p/a old").ok();
-    cluster.kvctl_line("set p/b old").ok();
-    let before = revision(&cluster, "set p/c old").to_string();
-    for line in ["set p/a wrong", "set p/b wrong", "del p/c"] {
-        cluster.kvctl_line(line).ok();
+    for key in ["p/overwritten", "p/deleted"] {
+        cluster.kvctl_line("set p/deleted old").ok();
+        let before = revision(&cluster, "set p/overwritten old").to_string();
+        cluster.kvctl_line("set p/overwritten wrong").ok();
+        cluster.kvctl_line("del p/deleted").ok();
+        let command = cluster.kvctl_command(&["undo", "--prefix", "p/", "--to", &before]);
+        let mut terminal = Terminal::start(&command, 120, 24);
+        terminal.wait_for(&[
+            "revert  p/overwritten, written at",
+            "restore p/deleted",
+            "[y/N]",
+        ]);
+        cluster.kvctl(&["set", key, "unseen"]).ok();
+        terminal.press("y\r");
+        assert_eq!(terminal.end().0, 1);
+        let expected = "p/deleted\told\np/overwritten\told\n"
+            .replace(&format!("{key}\told"), &format!("{key}\tunseen"));
+        assert_eq!(cluster.kvctl_line("export").ok(), expected);
     }
-    let command = cluster.kvctl_command(&["undo", "--prefix", "p/", "--to", &before]);
-    let mut terminal = Terminal::start(&command, 120, 24);
-    terminal.wait_for(&["revert  p/b, written at revision", "restore p/c", "[y/N]"]);
-    cluster.kvctl_line("set p/b unseen").ok();
-    cluster.kvctl_line("set p/c unseen").ok();
-    terminal.press("y\r");
-    assert_eq!(terminal.end().0, 1);
-    assert_eq!(
-        cluster.kvctl_line("export").ok(),
-        "p/a\told\np/b\tunseen\np/c\tunseen\n"
-    );
 }
 
 #[test]
