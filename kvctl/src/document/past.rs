@@ -55,7 +55,7 @@ pub(crate) struct Undone {
     pub(crate) dry_run: bool,
     /// The name of the cluster.
     pub(crate) cluster: String,
-    /// No key is left alone or hidden.
+    /// No key is left alone, hidden, or deleted since a first run.
     pub(crate) complete: bool,
     /// The revisions that this command has made.
     pub(crate) revisions: Vec<u64>,
@@ -69,6 +69,9 @@ pub(crate) struct Undone {
     pub(crate) unchanged: u64,
     /// The keys that are left alone.
     pub(crate) left: Vec<LeftKey>,
+    /// In a second run of `--to`: how many other keys below the prefix were deleted since the first run began.
+    /// They are not restored.
+    pub(crate) deleted_since: u64,
     /// The revision has also changed keys that the caller may not read. They are left alone.
     pub(crate) has_hidden_keys: bool,
     /// Only in a dry run without `--quiet`: the keys that would be written or deleted, in ascending order.

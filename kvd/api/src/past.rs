@@ -13,6 +13,9 @@ use crate::limits::CommandLimits;
 /// together. Any one key fits.
 pub const LATEST_KEY_BYTES_MAX: usize = CommandLimits::CEILING.key_bytes;
 
+/// Clocks that differ by less than this many milliseconds count as equal.
+pub const SKEW_MS_MIN: u64 = 2_000;
+
 /// How far back the history reaches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reach {
@@ -29,10 +32,13 @@ pub struct Reach {
     pub limit_bytes: u64,
     /// A deletion of all keys would have at most this size.
     pub all_bytes: u64,
-    /// The clock of the node, in milliseconds since 1970.
+    /// The leader's clock as the node knows it, in milliseconds since 1970.
     pub now_unix_ms: Option<u64>,
-    /// The leader's clock has stepped back, and has passed the time of the question more than once.
-    pub has_passed_twice: bool,
+    /// The leader's clock has stepped back behind the first change after the time of the question. That
+    /// change may then be older than its time says.
+    pub has_stepped_back: bool,
+    /// All members know the writes of an undo.
+    pub can_undo: bool,
     /// The revision that the time of the question stands for. `None` if the history does not reach it.
     pub at: Option<u64>,
 }

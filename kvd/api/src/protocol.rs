@@ -1037,8 +1037,9 @@ pub enum Refusal {
     },
     /// The revision was dropped from the history, or does not exist yet.
     #[error(
-        "revision {asked} {}: the node has revisions {oldest} to {newest}",
-        if .asked > .newest { "does not exist yet" } else { "is not kept" }
+        "revision {asked} {}: the node has revisions {} to {newest}",
+        if .asked > .newest { "does not exist yet" } else { "is not kept" },
+        if .asked > .newest { std::cmp::min(.oldest, .newest) } else { .oldest }
     )]
     NoSuchRevision {
         /// The requested revision.

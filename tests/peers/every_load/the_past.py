@@ -19,20 +19,24 @@ from program import execute, new_parser
 WATCH_SECONDS = 1
 
 
+def revision_of(text: str) -> int:
+    answer = json.loads(text)
+    return int(answer.get("header", answer)["revision"])
+
+
 class Past:
     """A prefix whose keys were written in one revision, and then deleted."""
 
     def __init__(self, user: User, keys: int) -> None:
         self.user, self.prefix = user, f"p{keys}/"
         self.puts = "".join(f"put {self.prefix}k{key} value-{key}\n" for key in range(keys))
-        written = user.nodes.client("etcdctl", "txn -w json", text=f"\n{self.puts}\n\n")
-        self.before = json.loads(written)["header"]["revision"]
+        (user.nodes.home / "keys.env").write_text("".join(f"k{key}=value-{key}\n" for key in range(keys)))
+        written = user.do(f"apply keys.env --prefix {self.prefix} -o json", "txn -w json", f"\n{self.puts}\n\n")
+        self.before = revision_of(written)
         self.deleted = self.delete()
 
     def delete(self) -> int:
-        deleted = self.user.do(f"del {self.prefix} --prefix -o json", f"del {self.prefix} --prefix -w json")
-        answer = json.loads(deleted)
-        return int(answer.get("header", answer)["revision"])
+        return revision_of(self.user.do(f"del {self.prefix} --prefix -o json", f"del {self.prefix} --prefix -w json"))
 
     def export(self, _number: int) -> None:
         self.user.do(f"export {self.prefix} --at {self.before}", f"get {self.prefix} --prefix --rev {self.before}")
@@ -88,7 +92,7 @@ def time_sizes(user: User, rounds: int) -> None:
         imports, undos = [], []
         for _ in range(5):
             imports.append(timed(partial(kvctl, "import lines.tsv")))
-            deleted = json.loads(kvctl("del big/ --prefix -o json"))["revision"]
+            deleted = revision_of(kvctl("del big/ --prefix -o json"))
             undos.append(timed(partial(kvctl, f"undo {deleted}")))
             kvctl("del big/ --prefix")
         print(f"100,000 values of {value_bytes} bytes: import {median(imports):.0f} ms, undo {median(undos):.0f} ms")

@@ -24,6 +24,9 @@ fn deletion_of_the_last_release_is_undone_after_the_upgrade() {
         for node in 0..3 {
             assert_eq!(age_ms(&cluster), 3_600_000);
             cluster.kvctl_line(&undo).expect_code(7);
+            cluster.kvctl_line("set q/a 1").ok();
+            let notes = cluster.kvctl_at(0, &["del", "q/", "--prefix"]).stderr;
+            assert!(!notes.contains("undo"), "{notes}");
             upgrade(&mut cluster, node);
         }
         eventually("the undo", || cluster.kvctl_line(&undo).code == 0);
@@ -33,14 +36,14 @@ fn deletion_of_the_last_release_is_undone_after_the_upgrade() {
 }
 
 #[test]
-fn relative_time_counts_by_the_clock_of_the_cluster() {
+fn undo_refuses_a_time_for_which_the_clocks_give_two_revisions() {
     if let Err(missing) = need_programs(&["faketime"]) {
         return skip(&missing);
     }
     let cluster = Cluster::builder().nodes(1).build();
     cluster.kvctl_line("set p/a 1").ok();
-    let an_hour_ahead = |since: &str| {
-        let kvctl = cluster.kvctl_command(&["history", "p/", "--prefix", "--since", since]);
+    let an_hour_ahead = |line: &str| {
+        let kvctl = cluster.kvctl_command(&line.split(' ').collect::<Vec<_>>());
         let mut command = Command::new("faketime");
         command.args(["-m", "--exclude-monotonic", "-f", "+1h"]);
         command.arg(kvctl.get_program()).args(kvctl.get_args());
@@ -51,7 +54,13 @@ fn relative_time_counts_by_the_clock_of_the_cluster() {
         );
         run_command(command, b"")
     };
-    assert!(an_hour_ahead("30m").ok().contains("created p/a"));
-    let warning = an_hour_ahead("2020-01-01").stderr;
-    assert!(warning.contains("differs by"), "{warning}");
+    let list = an_hour_ahead("history p/ --prefix --since 30m");
+    assert!(
+        list.text().contains("created p/a") && list.stderr.contains("differs by"),
+        "{}",
+        list.stderr
+    );
+    an_hour_ahead("undo --prefix p/ --to 30m").expect_code(7);
+    // Both clocks give the same revision.
+    an_hour_ahead("undo --prefix p/ --to 2h").ok();
 }

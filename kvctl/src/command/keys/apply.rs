@@ -51,9 +51,9 @@ async fn apply(
     }
     let mut difference = Difference::read(client, prefix, wanted, args.prune).await?;
     let printer = &session.printer;
-    if difference.changes.iter().any(|change| change.old.is_some()) {
-        way_back::warn_of(client, !args.in_parts, &difference.changes).await?;
-    }
+    let only_creates = difference.changes.iter().all(|change| change.old.is_none());
+    let is_kept = only_creates
+        || way_back::is_kept_or_warn(client, !args.in_parts, &difference.changes).await?;
     if args.dry_run || args.check {
         let differs = args.check && !difference.changes.is_empty();
         let plan = Report {
@@ -79,7 +79,10 @@ async fn apply(
         confirm(&format!("Delete {what} in the cluster {cluster}?"), global)?;
     }
     let revisions = push::push(client, &mut difference, args.in_parts).await?;
-    way_back::tell(&revisions, client, global, printer).await;
+    if is_kept {
+        let keys = difference.changes.iter().map(|change| &change.key);
+        way_back::tell(&revisions, keys, client, global, printer).await;
+    }
     let report = Report {
         difference,
         is_plan: false,

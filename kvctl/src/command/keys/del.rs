@@ -33,11 +33,23 @@ pub(crate) async fn run(
         if args.dry_run {
             return dry_run(&client, &ranges, session).await;
         }
+        let is_asked = args.prefix && asks(global);
         // Several writes may push each other out of the history, so a script hears of that too.
-        if args.prefix && (asks(global) || ranges.len() > RANGES_PER_WRITE) {
+        let is_weighed = is_asked || ranges.len() > RANGES_PER_WRITE;
+        let is_kept = !is_weighed || is_kept_or_warn(&client, &ranges).await?;
+        if is_asked {
             confirm(&question(&client, &ranges).await?, global)?;
         }
-        remove(&client, &ranges, args.prefix, args.fence, global, session).await
+        let (answer, revisions) =
+            remove(&client, &ranges, args.prefix, args.fence, session).await?;
+        if args.prefix && is_kept {
+            let prefixes = ranges.iter().filter_map(|range| match range {
+                KeyRange::Prefix(prefix) => Some(prefix),
+                _ => None,
+            });
+            way_back::tell(&revisions, prefixes, &client, global, &session.printer).await;
+        }
+        Ok(answer)
     };
     let removed = removed.await;
     client.close().await;
@@ -60,17 +72,13 @@ async fn question(client: &Client, ranges: &[KeyRange]) -> Result<String, Fault>
     let keys = match count(client, ranges).await {
         // A client may have the right to delete keys that it may not count.
         Err(ClientError::NotAuthorised { .. }) => "all keys with this prefix".to_owned(),
-        count => {
-            let count = count?;
-            warn_of_size(client, ranges).await?;
-            counted(count, "key")
-        }
+        count => counted(count?, "key"),
     };
     let cluster = client.connect().await?.cluster_name;
     Ok(format!("Remove {keys} from cluster {cluster}?"))
 }
 
-async fn warn_of_size(client: &Client, ranges: &[KeyRange]) -> Result<(), ClientError> {
+async fn is_kept_or_warn(client: &Client, ranges: &[KeyRange]) -> Result<bool, ClientError> {
     let exceeds = async |room| {
         let mut bytes = 0;
         for range in ranges {
@@ -87,7 +95,11 @@ async fn warn_of_size(client: &Client, ranges: &[KeyRange]) -> Result<(), Client
         }
         Ok(bytes > room)
     };
-    way_back::warn(client, ranges.len() <= RANGES_PER_WRITE, exceeds).await
+    match way_back::has_room_or_warn(client, ranges.len() <= RANGES_PER_WRITE, exceeds).await {
+        // A client may have the right to delete keys that it may not read.
+        Err(ClientError::NotAuthorised { .. }) => Ok(true),
+        is_kept => is_kept,
+    }
 }
 
 async fn count(client: &Client, ranges: &[KeyRange]) -> Result<u64, ClientError> {
@@ -110,7 +122,7 @@ async fn dry_run(client: &Client, ranges: &[KeyRange], session: &Session) -> Res
         counted(count, "key")
     );
     let cluster = name_cluster(client, &session.printer, &what).await?;
-    warn_of_size(client, ranges).await?;
+    is_kept_or_warn(client, ranges).await?;
     Ok(Answer::done(Sentence {
         text: count.to_string(),
         facts: WouldDelete {
@@ -121,14 +133,14 @@ async fn dry_run(client: &Client, ranges: &[KeyRange], session: &Session) -> Res
     }))
 }
 
+/// Also returns the revisions of the writes that have found keys.
 async fn remove(
     client: &Client,
     ranges: &[KeyRange],
     by_prefix: bool,
     fence: Option<u64>,
-    global: &Global,
     session: &Session,
-) -> Result<Answer, Fault> {
+) -> Result<(Answer, Vec<u64>), Fault> {
     let what = match (by_prefix, ranges.len()) {
         (true, _) => "removing all keys with this prefix".to_owned(),
         (false, count) => format!("removing {}", counted(count as u64, "key")),
@@ -149,18 +161,21 @@ async fn remove(
         }
         revision = result.revision;
         let deleted: u64 = result.results.iter().map(removed).sum();
-        deletions.extend((by_prefix && deleted > 0).then_some(revision));
+        deletions.extend((deleted > 0).then_some(revision));
         count += deleted;
     }
-    way_back::tell(&deletions, client, global, &session.printer).await;
-    Ok(Answer::done(Sentence {
-        text: count.to_string(),
-        facts: Deleted {
-            deleted: count,
-            revision,
-            cluster,
-        },
-    }))
+    let facts = Deleted {
+        deleted: count,
+        revision,
+        cluster,
+    };
+    Ok((
+        Answer::done(Sentence {
+            text: count.to_string(),
+            facts,
+        }),
+        deletions,
+    ))
 }
 
 /// An error is about one write, and earlier ones may have removed keys.

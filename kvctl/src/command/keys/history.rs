@@ -9,9 +9,8 @@ use serde_json::Value;
 
 use self::revisions::{Revisions, Summary};
 use super::change::{Details, Shown};
-use super::past::{self, extent};
+use super::past::{self, Dated, extent};
 use super::range::range;
-use super::watch::refused;
 use crate::cli::{Format, HistoryArgs};
 use crate::command::{Answer, argument, shown};
 use crate::connect::Session;
@@ -98,6 +97,14 @@ fn no_versions(key: &[u8]) -> Fault {
         .with_known("kvctl get shows the present value of a key that was not changed lately")
 }
 
+fn overtaken(error: ClientError) -> Fault {
+    if let ClientError::Refused(Refusal::NoSuchRevision { .. }) = error {
+        return Fault::from(error)
+            .with_help("a compaction has overtaken the list; run the command again");
+    }
+    error.into()
+}
+
 /// The kept part of the question.
 struct Window {
     range: KeyRange,
@@ -127,7 +134,9 @@ impl Window {
             None => Some(1),
             Some(Moment::Revision(revision)) => Some(revision.max(1)),
             Some(time) => {
-                let (unix_ms, reach) = past::reach(time, client, consistency, printer).await?;
+                let Dated { unix_ms, reach, .. } = Dated::ask(time, client, consistency, printer)
+                    .await?
+                    .warned();
                 kept = extent(&reach);
                 // The changes of that very millisecond belong to the answer.
                 let before = client
@@ -154,6 +163,9 @@ impl Window {
                 .into());
             }
         }
+        if first.is_some_and(|first| args.until.is_some() && first > last + 1) {
+            return Err(Fault::usage("--since is later than --until"));
+        }
         let is_complete = first.is_some_and(|first| first >= oldest);
         if !is_complete && is_narrowed(args) {
             printer.note(format_args!("note: earlier changes may be missing: {kept}"));
@@ -176,7 +188,7 @@ impl Window {
         if args.authors || args.prefix || args.author.is_some() {
             watch = watch.with_authors();
         }
-        while let Some(revision) = watch.next_until(self.last).await.map_err(refused)? {
+        while let Some(revision) = watch.next_until(self.last).await.map_err(overtaken)? {
             if revision.revision > self.last {
                 break;
             }

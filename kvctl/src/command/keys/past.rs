@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kvd_api::command::{KeyValue, RangeQuery};
-use kvd_api::past::Reach;
+use kvd_api::past::{Reach, SKEW_MS_MIN};
 use kvd_api::protocol::Consistency;
 use kvd_client::client::{Client, ClientError};
 
@@ -11,15 +11,12 @@ use crate::connect::Session;
 use crate::document::failure::ErrorKind;
 use crate::duration::format_duration;
 use crate::exit::ExitCode;
-use crate::fault::Fault;
+use crate::fault::{Fault, NOTHING_WRITTEN};
 use crate::moment::{Moment, local};
 use crate::output::{Printer, write_stderr};
 
-/// How far a time may lie ahead of the node's clock, which may differ from the leader's.
+/// How far a time may lie ahead of both clocks.
 const AHEAD_MS_MAX: u64 = 60_000;
-
-/// The user hears of a greater difference between the clocks of this machine and of the node.
-const SKEW_MAX: Duration = Duration::from_secs(2);
 
 pub(super) const FROM_BACKUP: &str =
     "kvctl export --backup FILE PREFIX reads older keys from a backup";
@@ -27,44 +24,110 @@ pub(super) const FROM_BACKUP: &str =
 /// The lease of each key that was read, or 0 for none. Nodes up to release 0.1.4 do not tell it.
 pub(super) type Leases = Option<Vec<u64>>;
 
-/// Asks for the revision of a time, and names it. Returns that time too, by the cluster's clock.
-pub(super) async fn reach(
-    moment: Moment,
-    client: &Client,
-    consistency: Consistency,
-    printer: &Printer,
-) -> Result<(u64, Reach), Fault> {
-    let own_ms = || jiff::Timestamp::now().as_millisecond().cast_unsigned();
-    let mut unix_ms = moment.unix_ms().unwrap_or(0);
-    let mut reach = client.reach(unix_ms, consistency).await?;
-    let now_ms = reach.now_unix_ms.unwrap_or_else(own_ms);
-    let skew = Duration::from_secs(now_ms.abs_diff(own_ms()) / 1_000);
-    if let Moment::Ago(ago_ms) = moment {
-        unix_ms = now_ms.saturating_sub(ago_ms);
-        reach = client.reach(unix_ms, consistency).await?;
-    } else if skew >= SKEW_MAX {
-        let skew = format_duration(skew);
-        write_stderr(&format!(
-            "warning: the cluster's clock, which dates the changes, differs by {skew} from this machine's\n"
-        ));
-    }
-    // At nine o'clock, the user of `--to 10:00` means yesterday.
-    if unix_ms > now_ms + AHEAD_MS_MAX && reach.at == Some(reach.revision) {
-        return Err(Fault::usage(format!("{} is in the future", local(unix_ms)))
-            .with_help("give the date too, as in \"2027-01-08 10:00\""));
-    }
-    if let Some(revision) = reach.at {
-        printer.note(format_args!("{} is revision {revision}", local(unix_ms)));
-        if reach.has_passed_twice {
-            write_stderr(
-                "warning: the leader's clock has stepped back since, so some later revisions have earlier times\n",
-            );
-        }
-    }
-    Ok((unix_ms, reach))
+/// What the cluster knows about a time.
+pub(super) struct Dated {
+    /// By the leader's clock, in milliseconds since 1970.
+    pub(super) unix_ms: u64,
+    pub(super) reach: Reach,
+    /// Why the user may mean another revision.
+    doubt: Option<String>,
 }
 
-/// The revision that a moment stands for.
+impl Dated {
+    /// Asks for the revision of a time, and names it.
+    pub(super) async fn ask(
+        moment: Moment,
+        client: &Client,
+        consistency: Consistency,
+        printer: &Printer,
+    ) -> Result<Dated, Fault> {
+        let leader_ms = client.reach(0, consistency).await?.now_unix_ms;
+        let own_ms = jiff::Timestamp::now().as_millisecond().cast_unsigned();
+        let lead_ms = leader_ms
+            .unwrap_or(own_ms)
+            .wrapping_sub(own_ms)
+            .cast_signed();
+        let now_ms = own_ms.saturating_add_signed(lead_ms);
+        // Each kind of time has a second reading, in case the other clock is the one that counts.
+        let (unix_ms, other_ms) = match (moment, moment.unix_ms().unwrap_or(0)) {
+            (Moment::Ago(ago_ms), _) => {
+                (now_ms.saturating_sub(ago_ms), own_ms.saturating_sub(ago_ms))
+            }
+            (_, unix_ms) => (unix_ms, unix_ms.saturating_add_signed(lead_ms)),
+        };
+        let reach = client.reach(unix_ms, consistency).await?;
+        // At nine o'clock, the user of `--to 10:00` means yesterday.
+        if unix_ms > now_ms.max(own_ms) + AHEAD_MS_MAX && reach.at == Some(reach.revision) {
+            return Err(Fault::usage(format!("{} is in the future", local(unix_ms)))
+                .with_help("give the date too, as in \"2027-01-08 10:00\""));
+        }
+        let skew_ms = lead_ms.unsigned_abs();
+        let doubt = if reach.has_stepped_back {
+            Some("the leader's clock has stepped back since then".to_owned())
+        } else if skew_ms >= SKEW_MS_MIN
+            && client.reach(other_ms, consistency).await?.at != reach.at
+        {
+            let skew = format_duration(Duration::from_secs(skew_ms / 1_000));
+            Some(format!(
+                "the leader's clock differs by {skew} from this machine's"
+            ))
+        } else {
+            None
+        };
+        if let Some(revision) = reach.at {
+            printer.note(format_args!("{} is revision {revision}", local(unix_ms)));
+        }
+        Ok(Dated {
+            unix_ms,
+            reach,
+            doubt,
+        })
+    }
+
+    /// For a command that only reads.
+    pub(super) fn warned(self) -> Dated {
+        if let Some(doubt) = &self.doubt {
+            write_stderr(&format!(
+                "warning: you may mean another revision, because {doubt}\n"
+            ));
+        }
+        self
+    }
+
+    /// For a command that writes.
+    pub(super) fn certain(self) -> Result<Dated, Fault> {
+        let Some(doubt) = &self.doubt else {
+            return Ok(self);
+        };
+        Err(Fault::new(
+            ExitCode::Refused,
+            format!("the revision of that time is in doubt, because {doubt}"),
+        )
+        .with_known(NOTHING_WRITTEN)
+        .with_help(
+            "give a revision in place of the time; kvctl history PREFIX --prefix lists them",
+        ))
+    }
+
+    pub(super) fn revision(&self) -> Result<u64, Fault> {
+        let reach = &self.reach;
+        reach.at.ok_or_else(|| {
+            let what = format!("the history does not reach back to {}", local(self.unix_ms));
+            Fault::new(ExitCode::Refused, what)
+                .with_kind(ErrorKind::NoSuchRevision {
+                    revision: reach.oldest.saturating_sub(1),
+                    oldest: Some(reach.oldest),
+                    newest: reach.revision,
+                })
+                .with_known(extent(reach))
+                .with_help(format!(
+                    "give a revision that kvctl history lists, or else {FROM_BACKUP}"
+                ))
+        })
+    }
+}
+
+/// The revision that a read at this moment uses.
 pub(super) async fn revision_of(
     moment: Moment,
     client: &Client,
@@ -74,18 +137,10 @@ pub(super) async fn revision_of(
     if let Moment::Revision(revision) = moment {
         return Ok(revision);
     }
-    let (unix_ms, reach) = reach(moment, client, consistency, printer).await?;
-    reach.at.ok_or_else(|| {
-        let what = format!("the history does not reach back to {}", local(unix_ms));
-        Fault::new(ExitCode::Refused, what)
-            .with_kind(ErrorKind::NoSuchRevision {
-                revision: reach.oldest.saturating_sub(1),
-                oldest: Some(reach.oldest),
-                newest: reach.revision,
-            })
-            .with_known(extent(&reach))
-            .with_help(FROM_BACKUP)
-    })
+    Dated::ask(moment, client, consistency, printer)
+        .await?
+        .warned()
+        .revision()
 }
 
 /// How far back the history reaches, as a sentence.

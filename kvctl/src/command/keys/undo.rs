@@ -11,7 +11,7 @@ use kvd_client::client::Client;
 use self::formers::{Formers, SavedFile};
 use self::plan::Plan;
 use self::report::Report;
-use super::past::revision_of;
+use super::past::Dated;
 use super::way_back::{self, undo_command};
 use crate::cli::{Global, UndoArgs};
 use crate::command::Answer;
@@ -46,12 +46,14 @@ async fn undo(
     let formers = find_formers(args, global, &file, client, printer).await?;
     let mut plan = Plan::make(client, &formers.keys, formers.last).await?;
     if is_resumed && args.to.is_some() {
-        let later = formers.other_keys_changed_since(client, args).await?;
+        let written;
+        (written, plan.deleted_since) = formers.other_changes_since(client, args).await?;
         plan.left
-            .extend(later.into_iter().map(|key| (key, Obstacle::ChangedSince)));
+            .extend(written.into_iter().map(|key| (key, Obstacle::ChangedSince)));
     }
     let changes = plan.steps.iter().map(|step| &step.change);
-    way_back::warn_of(client, write::may_be_one(&plan.steps), changes).await?;
+    let is_kept =
+        way_back::is_kept_or_warn(client, write::may_be_one(&plan.steps), changes).await?;
     let mut report = Report {
         cluster: greeting.cluster_name,
         plan,
@@ -69,7 +71,10 @@ async fn undo(
             let again = command_again(args, formers.first, global);
             let written = write::write(client, &mut report.plan, &formers, &file, &again, printer);
             report.revisions = written.await?;
-            way_back::tell(&report.revisions, client, global, printer).await;
+            if is_kept {
+                let keys = report.plan.steps.iter().map(|step| &step.change.key);
+                way_back::tell(&report.revisions, keys, client, global, printer).await;
+            }
         }
         file.remove(printer);
     }
@@ -96,9 +101,10 @@ async fn find_formers(
         (Some(Moment::Time(unix_ms)), Some(saved)) if saved.unix_ms == Some(unix_ms) => {
             Ok(saved.first)
         }
-        (Some(moment), _) => {
-            let revision = revision_of(moment, client, Consistency::Linearizable, printer).await;
-            revision.map(|revision| revision.saturating_add(1))
+        (Some(Moment::Revision(revision)), _) => Ok(revision.saturating_add(1)),
+        (Some(time), _) => {
+            let dated = Dated::ask(time, client, Consistency::Linearizable, printer).await;
+            dated.and_then(|dated| Ok(dated.certain()?.revision()? + 1))
         }
         (None, _) => Ok(args.revision.expect("clap requires a revision or --to")),
     };

@@ -200,7 +200,7 @@ fn as_change(item: KeyValue) -> KeyChange {
 }
 
 /// The error of a watch that cannot continue.
-pub(crate) fn refused(error: ClientError) -> Fault {
+fn refused(error: ClientError) -> Fault {
     if let ClientError::Refused(Refusal::NoSuchRevision {
         asked,
         oldest,

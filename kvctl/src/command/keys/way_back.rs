@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use bytes::Bytes;
 use kvd_api::protocol::Consistency;
 use kvd_client::client::{Client, ClientError};
 
@@ -9,15 +10,15 @@ use super::conditional::Change;
 use crate::cli::Global;
 use crate::output::{Printer, write_stderr};
 
-/// Warns if the history may be too small for the former values of a command. `exceeds` says whether they
-/// count more than a number of bytes.
-pub(super) async fn warn(
+/// Whether the history has room for the former values of a command. Otherwise it warns. `exceeds` says whether
+/// they count more than a number of bytes.
+pub(super) async fn has_room_or_warn(
     client: &Client,
     is_one_revision: bool,
     exceeds: impl AsyncFnOnce(u64) -> Result<bool, ClientError>,
-) -> Result<(), ClientError> {
+) -> Result<bool, ClientError> {
     let reach = match client.reach(0, Consistency::Linearizable).await {
-        Err(ClientError::Refused(refusal)) if refusal.is_for_version() => return Ok(()),
+        Err(ClientError::Refused(refusal)) if refusal.is_for_version() => return Ok(true),
         reach => reach?,
     };
     // The limit of size drops a revision only for the changes after it, and never for its own size.
@@ -27,45 +28,78 @@ pub(super) async fn warn(
         reach.limit_bytes
     };
     let room = reach.room_bytes.min(limit_bytes);
-    if reach.all_bytes > room && exceeds(room).await? {
+    let is_too_large = reach.all_bytes > room && exceeds(room).await?;
+    if is_too_large {
         write_stderr(&format!(
             "warning: this is too large for the history, which has room for about {} MiB; undo may not bring it back\n",
             room.div_ceil(1 << 20)
         ));
     }
-    Ok(())
+    Ok(!is_too_large)
 }
 
-/// As [`warn`], for changes that are known.
-pub(super) async fn warn_of<'a>(
+/// As [`has_room_or_warn`], for changes that are known.
+pub(super) async fn is_kept_or_warn<'a>(
     client: &Client,
     is_one_revision: bool,
     changes: impl IntoIterator<Item = &'a Change>,
-) -> Result<(), ClientError> {
+) -> Result<bool, ClientError> {
     let bytes: u64 = changes.into_iter().map(Change::history_bytes).sum();
-    warn(client, is_one_revision, async |room| Ok(bytes > room)).await
+    has_room_or_warn(client, is_one_revision, async |room| Ok(bytes > room)).await
 }
 
-/// Names the revisions that a command has made, and how to take them back.
-pub(super) async fn tell(revisions: &[u64], client: &Client, global: &Global, printer: &Printer) {
-    // A node of release 0.1.4 refuses this question, and an undo too.
-    if revisions.is_empty() || printer.quiet || client.reach(0, Consistency::Local).await.is_err() {
+/// Names the revisions that a command has made, and how to take them back. `keys` are its keys or prefixes, in order.
+pub(super) async fn tell<'a>(
+    revisions: &[u64],
+    mut keys: impl DoubleEndedIterator<Item = &'a Bytes>,
+    client: &Client,
+    global: &Global,
+    printer: &Printer,
+) {
+    let Some(first) = revisions.first().filter(|_| !printer.quiet) else {
         return;
-    }
-    match revisions {
-        [revision] => printer.note(format_args!(
-            "this is revision {revision}; to take it back: {}",
-            undo_command(vec![revision.to_string()], global)
-        )),
-        _ => {
-            let numbers: Vec<String> = revisions.iter().map(u64::to_string).collect();
-            printer.note(format_args!(
-                "these are the revisions {}; to take one back: {}",
-                numbers.join(", "),
-                undo_command(vec!["REVISION".to_owned()], global)
-            ));
+    };
+    let (mut text, words) = match revisions {
+        [_, .., last] => {
+            // Single undos would push the remaining revisions out of the history.
+            let prefix = keys
+                .next()
+                .zip(keys.next_back())
+                .map_or("", |(one, other)| common_text(one, other));
+            let words = ["--to", &(first - 1).to_string(), "--prefix", prefix].map(str::to_owned);
+            (
+                format!("this has made revisions from {first} to {last}"),
+                (!prefix.is_empty()).then(|| words.to_vec()),
+            )
         }
+        _ => (
+            format!("this is revision {first}"),
+            Some(vec![first.to_string()]),
+        ),
+    };
+    // A node of release 0.1.4 refuses the question.
+    let can_undo = client
+        .reach(0, Consistency::Local)
+        .await
+        .is_ok_and(|reach| reach.can_undo);
+    if let Some(words) = words.filter(|_| can_undo) {
+        text += &format!("; to take it back: {}", undo_command(words, global));
     }
+    printer.note(text);
+}
+
+/// The beginning that two keys share, as far as it can be typed.
+fn common_text<'a>(one: &'a [u8], other: &[u8]) -> &'a str {
+    let length = one
+        .iter()
+        .zip(other)
+        .take_while(|(one, other)| one == other)
+        .count();
+    let text = one[..length]
+        .utf8_chunks()
+        .next()
+        .map_or("", |chunk| chunk.valid());
+    text.split(char::is_control).next().unwrap_or("")
 }
 
 /// A line for the shell. It has the options of this command that select the cluster and the user: the

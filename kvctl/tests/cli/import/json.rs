@@ -176,7 +176,7 @@ fn dump_without_any_value_is_refused() {
     let bare = r#"{"key":"YQ==","create_revision":2,"mod_revision":2,"version":1}"#;
     let full = r#"{"key":"Yg==","create_revision":3,"mod_revision":3,"value":"cmVk"}"#;
     for content in [format!(r#"{{"kvs":[{bare}]}}"#), format!("{bare}\n{bare}")] {
-        assert_refused("a.json", content, &[], &["without values", "--keys-only"]);
+        assert_refused("a.json", content, &[], &["has no values", "--keys-only"]);
     }
     let pairs = [("a", ""), ("b", "red")];
     assert_read("a.json", format!("[{bare},{full}]"), &[], &pairs, "decoded");

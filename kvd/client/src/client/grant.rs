@@ -5,13 +5,8 @@ use std::time::Duration;
 use kvd_api::protocol::Refusal;
 use tokio::time::Instant;
 
-use super::leases::milliseconds;
 use super::pause::{Pause, is_final};
 use super::{Client, ClientError};
-
-/// Above the ids that a cluster counts, and exact as numbers of JavaScript. A store that is made anew
-/// would give a counted id to somebody else, whose lease the first owner would then renew or revoke.
-const RANDOM_IDS: std::ops::Range<u64> = 1 << 52..1 << 53;
 
 /// A lease that is revoked when this is dropped.
 #[derive(Debug)]
@@ -28,8 +23,7 @@ impl Grant {
     pub(super) async fn new(owner: &Client, ttl: Duration) -> Result<Grant, ClientError> {
         let (client, asked) = (owner.clone(), Instant::now());
         let granting = async move {
-            let id = rand::random_range(RANDOM_IDS);
-            let id = client.grant_lease_as(id, milliseconds(ttl)).await?;
+            let id = client.grant_lease(ttl).await?;
             Ok(Grant {
                 client,
                 id,

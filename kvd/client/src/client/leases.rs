@@ -9,6 +9,10 @@ use kvd_api::protocol::{Request, Response};
 use super::requests::Call;
 use super::{Client, ClientError, unexpected};
 
+/// Above the ids that a cluster counts, and exact as numbers of JavaScript. A store that is made anew
+/// would give a counted id to somebody else, whose lease the first owner would then renew or revoke.
+const RANDOM_IDS: std::ops::Range<u64> = 1 << 52..1 << 53;
+
 impl Client {
     /// Creates a lease. It ends after `ttl` unless it is [renewed](Client::keep_lease), and deletes
     /// its keys then. Returns its id.
@@ -18,7 +22,9 @@ impl Client {
     /// # Errors
     /// As for [`Client::write`].
     pub async fn grant_lease(&self, ttl: Duration) -> Result<u64, ClientError> {
-        self.grant_lease_as(0, milliseconds(ttl)).await
+        let ttl_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
+        let id = rand::random_range(RANDOM_IDS);
+        self.grant_lease_as(id, ttl_ms).await
     }
 
     /// Creates a lease with this id; 0 lets the cluster choose one.
@@ -86,8 +92,4 @@ impl Client {
         };
         Ok((leases, more))
     }
-}
-
-pub(super) fn milliseconds(ttl: Duration) -> u64 {
-    u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX)
 }

@@ -14,7 +14,8 @@ use super::replica::Replica;
 use super::space;
 use super::space::INTERNAL_ENTRY_BYTES;
 use super::space::reserve;
-use super::time::{Tick, UnixTime};
+use super::status::clocks::Clocks;
+use super::time::Tick;
 use crate::budget::Budget;
 use crate::tick::TICK_MS;
 
@@ -221,6 +222,7 @@ pub(super) fn without_history(replica: &Replica) -> Option<Refusal> {
 /// How far back the history reaches, with the revision of a time.
 pub(super) fn reach(unix_ms: u64, replica: &Replica) -> Reach {
     let store = &replica.store;
+    let now_unix_ms = Clocks::of_leader(replica);
     Reach {
         revision: store.revision(),
         oldest: store.oldest_change(),
@@ -229,8 +231,9 @@ pub(super) fn reach(unix_ms: u64, replica: &Replica) -> Reach {
         // The default grows with the data, of which a deletion may leave nothing.
         limit_bytes: store.history_limits().bytes_beside(0),
         all_bytes: store.data_sizes().total() + store.key_count() as u64 * CHANGE_BYTES,
-        now_unix_ms: replica.time.of_day.map(|UnixTime(unix_ms)| unix_ms),
-        has_passed_twice: store.has_passed_twice(unix_ms),
+        now_unix_ms,
+        has_stepped_back: store.has_clock_stepped_back(unix_ms, now_unix_ms.unwrap_or(u64::MAX)),
+        can_undo: store.has_begun_version_10(),
         at: store.revision_at(unix_ms),
     }
 }

@@ -24,6 +24,8 @@ pub(super) struct Time {
     pub(super) waited_us: u64,
     /// `None` if the caller does not tell.
     pub(super) of_day: Option<UnixTime>,
+    /// The last leader that has told its time, and by how many milliseconds its clock was ahead.
+    pub(super) leader_lead_ms: Option<(NodeId, i64)>,
     uptime: Uptime,
     /// The clock was read since the last tick.
     is_read: bool,

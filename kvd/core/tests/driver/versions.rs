@@ -96,6 +96,29 @@ fn members_compare_their_clocks() {
 }
 
 #[test]
+fn follower_answers_with_the_clock_of_its_leader() {
+    use kvd_api::protocol::{Consistency, Request, Response};
+    let mut world = cluster();
+    for (id, unix_ms) in [(1, 100_000), (2, 70_000), (3, 400_000)] {
+        world.handle(id, Note::TimeOfDay(unix_ms).into());
+    }
+    world.run(11_000 / kvd_core::driver::TICK_MS);
+    for id in 1..=3 {
+        let request = Request::Reach {
+            unix_ms: 0,
+            consistency: Consistency::Local,
+            timeout_ms: 0,
+        };
+        let request = world.ask(id, request);
+        world.settle();
+        let Some(Response::Reach(reach)) = world.answer(request) else {
+            panic!("n{id} has not answered");
+        };
+        assert_eq!(reach.now_unix_ms, Some(100_000));
+    }
+}
+
+#[test]
 fn version_begins_once_and_before_the_first_write_after_the_last_upgrade() {
     let mut world = beside_released_member();
     let has_begun = |world: &World| world.node(3).driver.store().has_begun_version_10();

@@ -3,6 +3,10 @@
 //! The leader's clock may step back, so the times of the changes ascend only between its *peaks*.
 //! Nothing here is a part of the replicated state.
 
+use std::ops::Bound;
+
+use kvd_api::past::SKEW_MS_MIN;
+
 use super::{Change, History};
 use crate::map::CowMap;
 use crate::store::Store;
@@ -79,13 +83,15 @@ impl Store {
         is_known.then_some(revision)
     }
 
-    /// Whether a kept change with a later time is followed by one with this time or an earlier one.
-    pub fn has_passed_twice(&self, unix_ms: u64) -> bool {
-        let mut peaks = self
-            .history
-            .iter()
-            .flat_map(|history| history.times.peaks.iter());
-        peaks.any(|(_, (peak, next))| (*next..*peak).contains(&unix_ms))
+    /// Whether the clock has since shown a clearly earlier time than that of the first change after `unix_ms`.
+    pub fn has_clock_stepped_back(&self, unix_ms: u64, now_ms: u64) -> bool {
+        let Some(history) = &self.history else {
+            return false;
+        };
+        let first = history.first_after(unix_ms);
+        let peaks = history.times.peaks.iter_from(Bound::Included(&first));
+        let earliest = peaks.map(|(_, (_, next))| *next).fold(now_ms, u64::min);
+        history.time_of(first) >= Some(earliest.saturating_add(SKEW_MS_MIN))
     }
 
     /// The time from which on the history has all changes.

@@ -122,9 +122,12 @@ fn lock_is_lost_in_a_new_store_although_another_client_has_its_counted_lease() {
     eventually("the lock", || !keys(&cluster).is_empty());
     let hex = keys(&cluster).trim().replace("job/", "");
     assert!(u64::from_str_radix(&hex, 16).expect("a lease") > 1 << 40);
+    let granted = cluster.kvctl_line("lease grant -o json").json();
+    assert!(granted["id"].as_u64() > Some(1 << 40), "{granted}");
     make_anew(&mut cluster, &mut holder, |cluster| {
-        for _ in 0..10 {
-            cluster.kvctl_line("lease grant --ttl 1h").ok();
+        // The cluster counts the ids of these leases.
+        for key in 0..10 {
+            cluster.kvctl_line(&format!("set k{key} v --ttl 1h")).ok();
         }
     });
     holder.wait_for_note("lost");

@@ -69,6 +69,9 @@ fn time_stands_for_a_revision_in_every_command() {
     assert_eq!(at("history p/a", &first).lines().count(), 1);
     assert_eq!(at("export p/", &third) + &at("ls", "1h"), "");
     cluster.kvctl_line("ls --at 2999-01-01").expect_code(2);
+    cluster
+        .kvctl_line("history p/a --since 5 --until 2")
+        .expect_code(2);
     for option in ["--since", "--until"] {
         cluster
             .kvctl_line(&format!("history p/ --prefix {option} 1799582554"))
@@ -91,6 +94,8 @@ fn time_stands_for_a_revision_in_every_command() {
 #[test]
 fn question_beyond_the_history_says_so() {
     let cluster = Cluster::builder().nodes(1).build();
+    let refusal = cluster.kvctl_line("undo 5").expect_code(7).stderr;
+    assert!(refusal.contains("revisions 0 to 0"), "{refusal}");
     let first = write(&cluster, "set p/a 1");
     let list =
         |options: &str| cluster.kvctl_line(&format!("history p/ --prefix -o json {options}"));

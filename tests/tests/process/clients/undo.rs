@@ -229,9 +229,9 @@ fn interrupted_undo_goes_on_from_its_file_without_the_history() {
     for line in [
         "del p/z",
         "set p/new 1",
+        "del p/stays",
         "set other 1",
         "compact",
-        "del p/stays",
     ] {
         cluster.kvctl_line(line).ok();
     }
@@ -256,10 +256,9 @@ fn interrupted_undo_goes_on_from_its_file_without_the_history() {
     let undone = report(cluster.kvctl_line(&line), 1);
     assert_eq!(
         undone["left"],
-        json!(
-            ["p/z", "p/new", "p/stays"].map(|key| json!({"key": key, "reason": "changed-since"}))
-        )
+        json!(["p/z", "p/new"].map(|key| json!({"key": key, "reason": "changed-since"})))
     );
+    assert_eq!(undone["deleted_since"], 1);
     assert_eq!(cluster.kvctl_line("export p/").ok() + "p/z\told\n", former);
     assert!(saved_files(&cluster).is_empty());
 }
@@ -300,14 +299,18 @@ fn each_hint_of_a_large_undo_works_as_it_is_typed() {
     assert!(saved_files(&cluster).is_empty());
     cluster.kvctl_line("role grant team a --prefix").ok();
     let hint = refusal.lines().find_map(|line| line.split_once("run: "));
-    shell(hint.expect("a hint").1).ok();
+    let notes = shell(hint.expect("a hint").1).expect_code(0).stderr;
     assert_eq!(cluster.kvctl_line("export").ok(), former);
+    // One command takes back all revisions of the undo.
+    shell(notes.split_once("to take it back: ").expect("a hint").1).ok();
+    assert_eq!(cluster.kvctl_line("ls").ok(), "other\n");
 }
 
 #[test]
 fn command_in_several_revisions_warns_if_they_push_each_other_out() {
     let cluster = with_small_writes();
     import(&cluster, "p/", 200, 1_000);
+    import(&cluster, "q/", 200, 1_000);
     cluster.kvctl_line("compact --max-bytes 100KiB").ok();
     fs::write(cluster.home().join("one.env"), "a=1\n").unwrap();
     let prefixes: Vec<String> = (0..200).map(|key| format!("p/{key:04}")).collect();
@@ -324,8 +327,13 @@ fn command_in_several_revisions_warns_if_they_push_each_other_out() {
         ),
         (format!("undo {imported} --dry-run"), false),
         (format!("del {} --prefix", prefixes.join(" ")), true),
+        (
+            format!("del {}", prefixes.join(" ").replace("p/", "q/")),
+            true,
+        ),
     ] {
         let notes = cluster.kvctl_line(&line).expect_code(0).stderr;
+        assert!(!notes.contains("to take it back"), "{notes}");
         assert_eq!(
             notes.contains("too large for the history"),
             is_too_large,

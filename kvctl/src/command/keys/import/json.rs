@@ -74,7 +74,7 @@ pub(super) fn read(
 }
 
 fn without_values() -> InputError {
-    InputError::new("is a dump of etcd without values, and would make all its keys empty").with_help(
+    InputError::new("this dump of etcd has no values, and would make all its keys empty").with_help(
         "dump them without --keys-only; if they are empty, give the first record \"value\": \"\"",
     )
 }

@@ -1,6 +1,5 @@
 //! Reads the former values from the history, and keeps them in a file while an undo needs several writes.
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::fs::{self, DirBuilder};
 use std::io::{self, ErrorKind};
@@ -9,7 +8,7 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use kvd_api::codec;
-use kvd_api::command::{KeyRange, RangeQuery};
+use kvd_api::command::{KeyRange, KeyValue, RangeQuery};
 use kvd_api::history::Position;
 use kvd_api::past::{Former, FormerQuery};
 use kvd_api::protocol::{Consistency, Refusal};
@@ -37,6 +36,8 @@ pub(super) struct Formers {
     /// The time of `--to`, in milliseconds since 1970.
     pub(super) unix_ms: Option<u64>,
     pub(super) has_hidden_keys: bool,
+    /// With `--to`: the number of keys below the prefix after the last revision.
+    count: u64,
     /// In ascending order. Each has what it held before the first revision, and whether it was absent after
     /// the last one.
     pub(super) keys: Vec<Former>,
@@ -49,15 +50,52 @@ impl Formers {
         first: u64,
     ) -> Result<Formers, Fault> {
         let prefix = args.prefix.clone().map(argument);
-        let last = match args.revision {
-            Some(revision) => revision,
-            // A revision of the future must be refused.
-            None => client.newest_revision().await?.max(first - 1),
+        let range = prefix.clone().map(KeyRange::Prefix);
+        let (last, count) = match range.clone().filter(|_| args.to.is_some()) {
+            Some(range) => {
+                let query = RangeQuery {
+                    count_only: true,
+                    ..RangeQuery::new(range)
+                };
+                let present = client.read(query, Consistency::Linearizable).await?.result;
+                // A revision of the future must be refused.
+                (present.revision.max(first - 1), present.count)
+            }
+            None => (first, 0),
         };
-        let formers = Formers {
+        let mut formers = Formers {
+            first,
+            last,
             unix_ms: args.to.and_then(Moment::unix_ms),
-            ..Formers::between(first, last, prefix.clone(), client).await?
+            has_hidden_keys: false,
+            count,
+            keys: Vec::new(),
         };
+        let mut next = Some(Position::at(first));
+        while let Some(from) = next {
+            let range = range.clone();
+            let page = client
+                .former(FormerQuery {
+                    range,
+                    first,
+                    last,
+                    from,
+                })
+                .await
+                .map_err(refused)?;
+            formers.keys.extend(page.changes);
+            formers.has_hidden_keys |= page.has_hidden_keys;
+            next = page.next;
+        }
+        // The sort is stable, so the first change of each key stays.
+        formers.keys.sort_by(|one, other| one.key.cmp(&other.key));
+        formers.keys.dedup_by(|later, kept| {
+            let is_same = later.key == kept.key;
+            if is_same {
+                kept.is_deletion = later.is_deletion;
+            }
+            is_same
+        });
         if args.revision.is_none() || !formers.keys.is_empty() {
             return Ok(formers);
         }
@@ -72,83 +110,37 @@ impl Formers {
         })
     }
 
-    async fn between(
-        first: u64,
-        last: u64,
-        prefix: Option<Bytes>,
-        client: &Client,
-    ) -> Result<Formers, Fault> {
-        let (mut keys, mut has_hidden_keys) = (Vec::new(), false);
-        let mut next = Some(Position::at(first));
-        while let Some(from) = next {
-            let range = prefix.clone().map(KeyRange::Prefix);
-            let page = client
-                .former(FormerQuery {
-                    range,
-                    first,
-                    last,
-                    from,
-                })
-                .await
-                .map_err(refused)?;
-            keys.extend(page.changes);
-            has_hidden_keys |= page.has_hidden_keys;
-            next = page.next;
-        }
-        // The sort is stable, so the first change of each key stays.
-        keys.sort_by(|one, other| one.key.cmp(&other.key));
-        keys.dedup_by(|later, kept| {
-            let is_same = later.key == kept.key;
-            if is_same {
-                kept.is_deletion = later.is_deletion;
-            }
-            is_same
-        });
-        Ok(Formers {
-            first,
-            last,
-            unix_ms: None,
-            has_hidden_keys,
-            keys,
-        })
-    }
-
-    /// The further keys below the prefix that were changed after a first run began. The present keys show all
-    /// writes, and the history shows the deletions that it still has.
-    pub(super) async fn other_keys_changed_since(
+    /// What has happened to the other keys below the prefix since a first run began: the written keys, and the
+    /// number of deleted ones. The history may not have those changes any more.
+    pub(super) async fn other_changes_since(
         &self,
         client: &Client,
         args: &UndoArgs,
-    ) -> Result<BTreeSet<Bytes>, Fault> {
+    ) -> Result<(Vec<Bytes>, u64), Fault> {
         let prefix = args.prefix.clone().map(argument).unwrap_or_default();
-        let first = client.oldest_revision().await?.max(self.last + 1);
-        let kept = Formers::between(
-            first,
-            client.newest_revision().await?,
-            Some(prefix.clone()),
-            client,
-        )
-        .await?;
-        let mut keys: Vec<Bytes> = kept.keys.into_iter().map(|former| former.key).collect();
         let query = RangeQuery {
             keys_only: true,
             ..RangeQuery::new(KeyRange::Prefix(prefix))
         };
         let mut pages = client.pages(query, Consistency::Linearizable, None);
-        while let Some(page) = pages.next().await? {
-            let later = page
-                .result
-                .items
-                .into_iter()
-                .filter(|item| item.mod_revision > self.last);
-            keys.extend(later.map(|item| item.key));
-        }
-        let is_other = |key: &Bytes| {
+        let mut written = Vec::new();
+        let mut found = self
+            .keys
+            .iter()
+            .filter(|former| !former.is_deletion)
+            .count() as u64;
+        let is_other = |item: &KeyValue| {
             self.keys
-                .binary_search_by(|former| former.key.cmp(key))
+                .binary_search_by(|former| former.key.cmp(&item.key))
                 .is_err()
         };
-        Ok(keys.into_iter().filter(is_other).collect())
+        while let Some(page) = pages.next().await? {
+            for item in page.result.items.into_iter().filter(is_other) {
+                found += u64::from(item.create_revision <= self.last);
+                written.extend((item.mod_revision > self.last).then_some(item.key));
+            }
+        }
+        Ok((written, self.count.saturating_sub(found)))
     }
 }
 

@@ -14,6 +14,8 @@ pub(super) struct Plan {
     pub(super) left: Vec<(Bytes, Obstacle)>,
     /// How many keys are in their former state.
     pub(super) unchanged: u64,
+    /// How many other keys below the prefix were deleted after a first run began.
+    pub(super) deleted_since: u64,
 }
 
 /// The write of one key.

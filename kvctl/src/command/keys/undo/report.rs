@@ -24,7 +24,7 @@ pub(super) struct Report {
 
 impl Report {
     pub(super) fn is_complete(&self) -> bool {
-        self.plan.left.is_empty() && !self.has_hidden_keys
+        self.plan.left.is_empty() && self.plan.deleted_since == 0 && !self.has_hidden_keys
     }
 
     /// Names every write that will be overwritten or deleted. It has no values, because it may end up in a log.
@@ -78,6 +78,10 @@ impl Report {
         };
         if !self.plan.left.is_empty() {
             text += &format!("; {} left alone", counted(self.plan.left.len(), "key"));
+        }
+        if self.plan.deleted_since > 0 {
+            let keys = counted(self.plan.deleted_since, "further key");
+            text += &format!("; {keys} deleted since the first run, and not restored");
         }
         if self.has_hidden_keys {
             text += "; the revision has also changed keys that this client may not read";
@@ -133,6 +137,7 @@ impl View for Report {
             deleted,
             unchanged: self.plan.unchanged,
             left: left.collect(),
+            deleted_since: self.plan.deleted_since,
             has_hidden_keys: self.has_hidden_keys,
             differences: self.shows_values.then(|| differences.collect()),
         }

@@ -30,12 +30,25 @@ impl Clocks {
         }
     }
 
-    pub(crate) fn note(&mut self, peer: NodeId, unix_ms: u64, replica: &Replica) {
+    pub(crate) fn note(&mut self, peer: NodeId, unix_ms: u64, replica: &mut Replica) {
+        if let Some(own) = replica.time.of_day.filter(|_| replica.leader == Some(peer)) {
+            replica.time.leader_lead_ms = Some((peer, unix_ms.wrapping_sub(own.0).cast_signed()));
+        }
         let lead_ms = replica
             .time
             .of_day
             .map_or(0, |own| own.0.saturating_sub(unix_ms));
         self.0.insert(peer, lead_ms / 60_000);
+    }
+
+    /// The time of day by the leader's clock. It is this node's own until the leader has told its time.
+    pub(crate) fn of_leader(replica: &Replica) -> Option<u64> {
+        let told = replica
+            .time
+            .leader_lead_ms
+            .filter(|(peer, _)| replica.leader == Some(*peer));
+        let lead_ms = told.map_or(0, |(_, lead_ms)| lead_ms);
+        Some(replica.time.of_day?.0.saturating_add_signed(lead_ms))
     }
 
     pub(crate) fn warning(&self, replica: &Replica) -> Option<String> {

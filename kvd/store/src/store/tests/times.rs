@@ -55,7 +55,6 @@ proptest! {
             let is_known = revision == 0 || times[revision - 1] <= time;
             for store in &cluster.replicas {
                 prop_assert_eq!(store.revision_at(time), is_known.then_some(revision as u64));
-                prop_assert_eq!(store.has_passed_twice(time), times[revision..].iter().any(|it| *it <= time));
             }
         }
     }
@@ -128,4 +127,14 @@ fn time_after_a_restore_stands_for_the_restored_state() {
         .into_first_state(50_000);
     assert_eq!(restored.revision_at(60), Some(restored.revision()));
     assert_eq!(restored.revision_at(40), None);
+}
+
+#[test]
+fn step_back_puts_the_times_before_it_in_doubt() {
+    let store = &written_at(&[10_000, 90_000, 90_100, 20_000, 19_900]).replicas[0];
+    let doubts = [5_000, 15_000, 25_000, 90_050, 95_000]
+        .map(|time| store.has_clock_stepped_back(time, 100_000));
+    assert_eq!(doubts, [false, true, true, true, false]);
+    // No change has followed the step.
+    assert!(written_at(&[10_000, 90_000]).replicas[0].has_clock_stepped_back(15_000, 20_000));
 }

@@ -30,8 +30,8 @@ async fn state_at(client: &Client, revision: u64) -> State {
     let mut query = RangeQuery::new(KeyRange::All);
     loop {
         let page = client.read_at_with_leases(revision, query.clone(), Consistency::Linearizable);
-        let ((items, after), leases) = page.await.unwrap();
-        let items = items.into_iter().zip(leases.unwrap());
+        let ((items, after), leases) = page.await.expect("the cluster serves");
+        let items = items.into_iter().zip(leases.expect("the leases"));
         state.extend(items.map(|(item, lease)| (item.key, (item.value, lease))));
         query.after = after;
         if query.after.is_none() {
@@ -52,7 +52,7 @@ async fn write(client: &Client, keys: &[usize], lease: u64, chance: &mut StdRng)
             _ => txn.put(key, value),
         };
     }
-    txn.run().await.unwrap().revision
+    txn.run().await.expect("the cluster serves").revision
 }
 
 /// Kills one run after a delay, and lets a second one finish. Returns what both have shown, and the report.
@@ -60,32 +60,35 @@ fn undo_twice([mut first, second]: [Command; 2], log: &Path, delay: Duration) ->
     first
         .stdin(Stdio::null())
         .stdout(Stdio::null())
-        .stderr(File::create(log).unwrap());
-    let mut first = first.spawn().unwrap();
+        .stderr(File::create(log).expect("a new file"));
+    let mut first = first.spawn().expect("kvctl starts");
     // The delay only chooses where the command ends.
     std::thread::sleep(delay);
-    first.kill().unwrap();
-    first.wait().unwrap();
+    first.kill().expect("it is our child");
+    first.wait().expect("it is our child");
     let second = run_command(second, b"");
-    let report: Value = serde_json::from_str(&second.text()).unwrap();
+    let report: Value = serde_json::from_str(&second.text()).expect("a report");
     assert_eq!(
         report["complete"].as_bool().map(|is| i32::from(!is)),
         Some(second.code),
         "{report}"
     );
-    (fs::read_to_string(log).unwrap() + &second.stderr, report)
+    (
+        fs::read_to_string(log).expect("the notes") + &second.stderr,
+        report,
+    )
 }
 
 async fn round(cluster: &Cluster, client: &Client, is_one_revision: bool, chance: &mut StdRng) {
     let lease = client
         .grant_lease(Duration::from_secs(3_600))
         .await
-        .unwrap();
+        .expect("the cluster serves");
     let all: Vec<usize> = (0..KEYS).collect();
     for keys in all.chunks(20) {
         write(client, keys, lease, chance).await;
     }
-    let before = client.newest_revision().await.unwrap();
+    let before = client.newest_revision().await.expect("the cluster serves");
     let former = state_at(client, before).await;
     if chance.random_bool(0.6) {
         cluster.kvctl_line("del p/ --prefix").ok();
@@ -95,9 +98,12 @@ async fn round(cluster: &Cluster, client: &Client, is_one_revision: bool, chance
     let mistake = state_at(client, before + 1).await;
     write(client, &all[20..30], lease, chance).await;
     if chance.random_bool(0.3) {
-        client.revoke_lease(lease).await.unwrap();
+        client
+            .revoke_lease(lease)
+            .await
+            .expect("the cluster serves");
     }
-    let began = client.newest_revision().await.unwrap();
+    let began = client.newest_revision().await.expect("the cluster serves");
     let line = if is_one_revision {
         format!("undo {} -o json", before + 1)
     } else {
@@ -112,17 +118,17 @@ async fn round(cluster: &Cluster, client: &Client, is_one_revision: bool, chance
     let undoing = std::thread::spawn(move || undo_twice(commands, &log, delay));
     while let Some(number) = keys.next().filter(|_| !undoing.is_finished()) {
         let put = client.txn().put(key(number), "concurrent");
-        own.insert(put.run().await.unwrap().revision);
+        own.insert(put.run().await.expect("the cluster serves").revision);
     }
-    let (shown, report) = undoing.join().unwrap();
+    let (shown, report) = undoing.join().expect("both runs end");
 
-    let newest = client.newest_revision().await.unwrap();
+    let newest = client.newest_revision().await.expect("the cluster serves");
     let mut watch = client
         .watch(KeyRange::All)
         .with_previous()
         .from_revision(before + 1);
     let mut last_changes = BTreeMap::new();
-    while let Some(revision) = watch.next_until(newest).await.unwrap() {
+    while let Some(revision) = watch.next_until(newest).await.expect("the cluster serves") {
         let (number, changes) = (revision.revision, revision.changes);
         if number > began && !own.contains(&number) {
             let (found, left) = (
